@@ -5,7 +5,7 @@
 //! restart. We judge each round separately, because the restart can either repair a key or break
 //! it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use splitbrain_history::operation::Reply;
@@ -14,7 +14,7 @@ use splitbrain_record::{EventRecord, Phase};
 use splitbrain_workloads::rewrite;
 
 use super::{Deadline, Service, describe, time_of, worst};
-use crate::measure::END;
+use crate::measure::{END, Window};
 
 /// Judges the final reads and the rewrites.
 pub fn judge_keys(events: &[EventRecord], history: &History) -> Service {
@@ -71,14 +71,26 @@ fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
 
 /// Each key must eventually accept its rewrite.
 fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> Service {
-    let mut attempts = BTreeMap::new();
+    let mut by_key: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
+    let mut accepting = BTreeSet::new();
     for write in operations.iter().filter(|write| !write.op.is_read()) {
-        let subject = rewrite::subject(kind, write.op.key());
-        attempts.entry(subject).or_insert((write, write)).1 = write;
+        by_key.entry(rewrite::subject(kind, write.op.key())).or_default().push(write);
+        if rewrite::is_done(&write.outcome) {
+            accepting.insert(write.first_node());
+        }
     }
 
-    let failed = attempts.values().filter(|(_, last)| !rewrite::is_done(&last.outcome));
-    worst(failed.map(|(first, last)| deadline.judge("a key accepted no write", first, last)))
+    worst(by_key.values().filter_map(|attempts| {
+        let (first, last) = (attempts.first()?, attempts.last()?);
+        if rewrite::is_done(&last.outcome) {
+            return None;
+        }
+
+        // A follower only says that it isn't the leader, so quote a node that accepts other keys.
+        let quoted = attempts.iter().rfind(|write| accepting.contains(&write.first_node()));
+        let failing = Window { from: first.invoked.at, to: last.invoked.at };
+        Some(deadline.judge_period("a key accepted no write", failing, quoted.unwrap_or(last)))
+    }))
 }
 
 /// A node must not keep refusing one final read while it serves others.

@@ -94,10 +94,14 @@ impl Deadline {
 
     /// Judges an unbroken series of failures.
     fn judge(&self, subject: &str, first: &Operation, last: &Operation) -> Service {
-        let failing = Window { from: first.invoked.at, to: last.invoked.at };
+        self.judge_period(subject, Window { from: first.invoked.at, to: last.invoked.at }, last)
+    }
+
+    /// Judges a period of failures, and quotes one of them.
+    fn judge_period(&self, subject: &str, failing: Window, quoted: &Operation) -> Service {
         let what =
-            format!("{subject} for {}; {}", units::duration(failing.length()), describe(last));
-        if self.is_missed_by(failing, &last.op) {
+            format!("{subject} for {}; {}", units::duration(failing.length()), describe(quoted));
+        if self.is_missed_by(failing, &quoted.op) {
             Service::Failed(what)
         } else {
             Service::Unproven(what)
@@ -141,5 +145,5 @@ fn describe(failed: &Operation) -> String {
         Outcome::Ok(_) if failed.op.is_read() => "an empty response",
         Outcome::Ok(_) => "no effect",
     };
-    format!("the last attempt was `{}`{node}: {why}", failed.op)
+    format!("the last attempt{node} was `{}`: {why}", failed.op)
 }

@@ -39,11 +39,20 @@ fn events(more: &[EventRecord]) -> Vec<EventRecord> {
 /// Returns a history with a write every 10 ms, sent to each node in turn. `succeeds` takes the node
 /// and the time.
 fn writes(until_ms: u64, succeeds: impl Fn(u16, u64) -> bool) -> History {
+    writes_to(|_| "r0", until_ms, succeeds)
+}
+
+/// Like [`writes`], but `key` chooses each write's key from its time.
+fn writes_to(
+    key: impl Fn(u64) -> &'static str,
+    until_ms: u64,
+    succeeds: impl Fn(u16, u64) -> bool,
+) -> History {
     let mut writer = jsonl::Writer::new(Vec::new(), Header::new("register", 3)).unwrap();
     for index in 0..until_ms / 10 {
         let node = NodeId(1 + (index % 3) as u16);
         let stamp = |step| Timestamp { seq: 2 * index + step, at: Micros(index * 10_000 + step) };
-        let op = Op::Write { key: Key::new("r0"), value: Value(index as i64) };
+        let op = Op::Write { key: Key::new(key(index * 10)), value: Value(index as i64) };
         let is_ok = succeeds(node.0, index * 10);
         let outcome =
             if is_ok { Outcome::Ok(Reply::Written) } else { Outcome::Fail(Reason::new("busy")) };
@@ -121,6 +130,17 @@ fn a_key_fails_after_refusing_its_rewrite_for_half_the_limit() {
     assert_eq!(judge_keys(&events, &writes(9_000, |_, ms| ms > 8_900)), Service::Restored);
     assert!(matches!(judge_keys(&events, &writes(9_000, |_, _| false)), Service::Unproven(_)));
     assert!(matches!(judge_keys(&events, &writes(10_100, |_, _| false)), Service::Failed(_)));
+}
+
+#[test]
+fn a_stuck_key_is_quoted_at_a_node_that_accepts_other_keys() {
+    let events = events(&[at(8_000, Event::Phase(Phase::Rewrite))]);
+    let key = |ms: u64| if ms <= 8_070 { "r1" } else { "r0" };
+    let history = writes_to(key, 10_100, |_, ms| ms == 8_070);
+
+    let Service::Failed(why) = judge_keys(&events, &history) else { panic!("r0 is stuck") };
+    assert_eq!(history.operations.last().unwrap().node, Some(NodeId(2)));
+    assert!(why.contains("the last attempt at n1 was"), "{why}");
 }
 
 #[test]
