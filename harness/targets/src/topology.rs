@@ -85,6 +85,11 @@ impl Endpoints {
         self.logged_before.lock().last().copied().unwrap_or_default()
     }
 
+    /// Returns the logs' lengths at one of the process's starts, numbered from 1.
+    pub fn log_offsets_at(&self, start: usize) -> [u64; 2] {
+        self.logged_before.lock().get(start.saturating_sub(1)).copied().unwrap_or_default()
+    }
+
     /// Returns which of the process's starts, numbered from 1, were followed by `text` in its log.
     pub fn starts_that_logged(&self, text: &str) -> BTreeSet<usize> {
         let starts = self.logged_before.lock().clone();

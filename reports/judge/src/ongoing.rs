@@ -125,6 +125,12 @@ pub fn crashed_nodes(events: &[EventRecord]) -> Vec<NodeId> {
     })
 }
 
+/// Returns which of a node's starts, counting from 1, was the first to crash. Returns `None` if only its
+/// log shows a crash.
+pub fn crashed_start(events: &[EventRecord], node: NodeId) -> Option<usize> {
+    with_facts(events, |run| run.crashes.iter().find(|crash| crash.node == node)?.start)
+}
+
 /// Returns the nodes that are down after a tolerated crash.
 pub fn tolerably_down(events: &[EventRecord]) -> BTreeSet<NodeId> {
     with_facts(events, |run| run.tolerably_down())

@@ -231,7 +231,7 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId, usual: &HashSet<LinePattern>) 
     // Python's "Traceback".
     let logs = run.directory.node(crashed);
     let has_trace = |line: &str| !log_tail::crash_frames(&logs, line).is_empty();
-    let line = match (listed, log_tail::crash_line(&logs, is_routine)) {
+    let line = match (listed, log_tail::crash_line(&logs, [0, 0], is_routine)) {
         (Some(listed), Some(whole)) if whole.contains(&listed) || has_trace(&whole) => Some(whole),
         (listed, guessed) => listed.or(guessed),
     };

@@ -21,6 +21,11 @@ impl Cluster {
         crashes
     }
 
+    /// Returns where the output of one of a process's starts, counting from 1, begins in its logs.
+    pub fn log_offsets_at(&self, node: NodeId, start: usize) -> [u64; 2] {
+        self.owner(node).topology.nodes[&node].log_offsets_at(start)
+    }
+
     /// Returns which of a process's starts logged `text`, counting from 1.
     pub async fn starts_that_logged(&self, node: NodeId, text: &str) -> BTreeSet<usize> {
         let topology = self.owner(node).topology.clone();

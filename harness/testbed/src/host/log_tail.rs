@@ -25,11 +25,15 @@ const BYTES: u64 = 16 * 1024;
 /// How many bytes we search for a crash's cause. Go can print every goroutine's stack after it.
 const CAUSE_BYTES: u64 = 1024 * 1024;
 
-/// Returns the line that most likely explains why the node in `directory` crashed. We search far
-/// back, because the node may have restarted since. `is_routine` recognizes errors that a healthy
-/// node also logs.
-pub fn crash_line(directory: &Path, is_routine: impl Fn(&str) -> bool) -> Option<String> {
-    cause_since(&LOGS.map(|log| (directory.join(log), 0)), is_routine)
+/// Returns the line that most likely explains why the node in `directory` crashed. We search back to
+/// the log offsets `since`, because the node may have restarted afterwards. `is_routine` recognizes
+/// errors that a healthy node also logs.
+pub fn crash_line(
+    directory: &Path,
+    since: [u64; 2],
+    is_routine: impl Fn(&str) -> bool,
+) -> Option<String> {
+    cause_since(&[0, 1].map(|index| (directory.join(LOGS[index]), since[index])), is_routine)
 }
 
 /// Returns the line that most likely explains a failure, given the logs and the offsets at which to
@@ -166,6 +170,18 @@ mod tests {
 
         assert_eq!(tail.error_line.as_deref(), Some(cause));
         assert!(tail.quoted.contains(cause), "{}", tail.quoted);
+    }
+
+    #[test]
+    fn an_earlier_start_does_not_explain_a_crash() {
+        let directory = tempfile::tempdir().unwrap();
+        let earlier = "fatal error: the disk failed\n";
+        let log = format!("{earlier}ERROR the log is corrupt\n");
+        std::fs::write(directory.path().join(LOGS[1]), log).unwrap();
+
+        let line = crash_line(directory.path(), [0, earlier.len() as u64], |_| false);
+
+        assert_eq!(line.as_deref(), Some("ERROR the log is corrupt"));
     }
 
     #[test]

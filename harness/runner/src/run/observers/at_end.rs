@@ -51,8 +51,12 @@ pub(crate) async fn record_logged_crashes(
 
     // A crash line often just introduces the real error, like Python's "Traceback".
     for node in ongoing::crashed_nodes(&events.records()) {
+        // An earlier start may have stopped for a good reason, such as a disk error.
+        let start = ongoing::crashed_start(&events.records(), node).unwrap_or(1);
+        let since = cluster.log_offsets_at(node, start);
+
         let logs = directory.node(node);
-        let Some(line) = log_tail::crash_line(&logs, |_| false) else { continue };
+        let Some(line) = log_tail::crash_line(&logs, since, |_| false) else { continue };
         let frames = log_tail::crash_frames(&logs, &line);
         events.emit(Event::CrashCause { node, line: logs::printable(&line, LOG_LINE_MAX), frames });
     }
