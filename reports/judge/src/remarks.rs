@@ -34,6 +34,11 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
         let end = if run.down.contains(&node) { ", and stayed down" } else { "" };
         remarks.push(format!("{node} refused to run on damaged data{end}"));
     }
+    remarks.extend(run.overdue_stop.map(|node| {
+        format!(
+            "{node} did not shut down in time, so it was not restarted; if it is only slow, raise `timeouts.stop`"
+        )
+    }));
     remarks.extend(safe_stop(run));
     remarks.extend(unfinished_test(run));
     remarks

@@ -211,6 +211,16 @@ fn first_exit(fault: &FaultRecord, since: Micros, detail: &RunDetail) -> Option<
     Some(exit.us)
 }
 
+/// Returns whether a `stop` fault was waiting for the node to exit at this time.
+fn is_shutting_down(run: &RunRecord, node: NodeId, at: Micros) -> bool {
+    run.faults.iter().any(|fault| {
+        fault.kind == FaultKind::Stop
+            && fault.victims.contains(&node)
+            && fault.requested.is_some_and(|requested| requested <= at)
+            && fault.in_force.is_none_or(|stopped| at <= stopped)
+    })
+}
+
 /// Returns the restarts and crashes. Nodes that do the same thing at the same time share a line.
 fn process_milestones(
     run: &RunRecord,
@@ -232,7 +242,13 @@ fn process_milestones(
             ProcessChange::Exited { status, cause: ExitCause::Crash } => {
                 let was_starting = restarted.contains(node)
                     && cluster.at(*node, record.us.saturating_sub(Micros(1))) == NodeState::Silent;
-                let when = if was_starting { " on restart" } else { "" };
+                let when = if is_shutting_down(run, *node, record.us) {
+                    " during its shutdown"
+                } else if was_starting {
+                    " on restart"
+                } else {
+                    ""
+                };
                 Subject::Symptom.at(record.us, format!("crashed{when} ({status})"))
             }
             _ => continue,
