@@ -154,6 +154,11 @@ impl<'de> Visitor<'de> for BugsVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Self::Value, A::Error> {
         Vec::deserialize(SeqAccessDeserializer::new(seq))
     }
+
+    /// With `like`, `known: null` removes the inherited list.
+    fn visit_unit<E: Error>(self) -> Result<Self::Value, E> {
+        Ok(Vec::new())
+    }
 }
 
 /// Reads one symptom, or a list of them.

@@ -105,14 +105,19 @@ fn unread_after_known_bugs(suite: &SuiteRecord) -> Option<String> {
 fn absent_bugs(runs: &[&RunRecord]) -> Option<String> {
     let seen: BTreeSet<_> = runs.iter().flat_map(|run| run.known_bugs_seen()).collect();
     let listed: BTreeSet<_> = runs.iter().flat_map(|run| run.known_bugs.keys()).collect();
-    let absent: Vec<_> =
-        listed.into_iter().filter(|issue| !seen.contains(issue.as_str())).cloned().collect();
-    (!absent.is_empty()).then(|| {
-        format!(
-            "a known bug did not appear ({}). If it is fixed, remove it from `known`.",
-            absent.join(", ")
-        )
-    })
+    let absent = listed.into_iter().filter(|issue| !seen.contains(issue.as_str()));
+    let absent: Vec<_> = absent.map(|issue| format!("\"{issue}\"")).collect();
+
+    match absent.as_slice() {
+        [] => None,
+        [bug] => Some(format!(
+            "the known bug {bug} did not appear. If it is fixed, remove it from `known`."
+        )),
+        bugs => Some(format!(
+            "the known bugs {} did not appear. If one is fixed, remove it from `known`.",
+            words::row(bugs)
+        )),
+    }
 }
 
 /// Names the assertions that should have held at least once, but never did.
