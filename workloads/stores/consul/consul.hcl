@@ -21,6 +21,9 @@ ports {
 performance {
   raft_multiplier = 1
 }
+raft_snapshot_threshold = {snapshot-entries}
+raft_trailing_logs = {snapshot-entries}
+raft_snapshot_interval = "{snapshot-interval}"
 # The default of 10s is too long for short runs.
 session_ttl_min = "100ms"
 # Otherwise a server that is cut off for a few seconds is removed from the cluster.

@@ -19,6 +19,10 @@ set:
     default: checked
     values: [checked, ignored]
     about: "whether the resource behind a lock refuses a write with an old fencing token"
+  snapshot-entries:
+    default: "16384"
+    about: "raft_snapshot_threshold and raft_trailing_logs: the entries between snapshots, and the older ones that the log retains"
+  snapshot-interval: { default: 30s, about: "raft_snapshot_interval: how often a server checks whether a snapshot is due" }
   spares: { values: ["1", "2"], about: "number of spare nodes that `membership` can add" }
 survives: power-failure
 run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
@@ -29,6 +33,7 @@ include: [consul.hcl, members.sh, probes.sh]
 timeouts: { start: 60s }
 crash: ["panic:", "fatal error:"]
 on-disk: { log: raft/raft.db, snapshot: "raft/snapshots/*/state.bin" }
+snapshots: { set: { snapshot-entries: "50", snapshot-interval: 200ms }, log: Installed remote snapshot }
 version: "{program} version"
 console: curl http://{client}/v1/kv/?recurse
 package: consul
@@ -72,3 +77,7 @@ explore:
       except:
         disk-flip: the log has no checksums
         wipe: a Raft member must not come back under its old name without its data
+
+# docs/bugs.md describes this.
+known:
+  - { symptoms: stale-read, tests: [late-responses], issue: VerifyLeader counts responses to earlier heartbeats }
