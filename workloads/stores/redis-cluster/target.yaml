@@ -9,17 +9,19 @@ set:
   wait: { default: "0", values: ["0", "1"], about: "how many replicas must have a write before it counts (the WAIT command)" }
   options: { about: "extra server options, such as `--cluster-require-full-coverage no`" }
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
-  sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
+  sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync); needs `appendonly`" }
+  rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
   spares: { values: ["2"], about: "nodes for a fourth shard; `membership` adds its master, and then its replica" }
 survives: nothing
 when:
   appendonly: { "yes": { survives: kill } }
+  sync: { always: { survives: power-failure } }
   spares:
     "*":
       tasks:
         # Gives every master the same number of slots.
         rebalance: { steps: ["sh {folder}/cluster.sh rebalance"], observe: "sh {folder}/cluster.sh size" }
-run: &run "{program}-server {folder}/redis.conf [{options}...]"
+run: &run "{program}-server {folder}/redis.conf [{options}...] [--auto-aof-rewrite-min-size {rewrite-size}]"
 spare: *run
 links: namespaces
 before: ["mkdir -p {data}"]
@@ -30,6 +32,7 @@ after-each:
   - { driver: prepare }
 ready: { command: "sh {folder}/cluster.sh ping" }
 on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: nodes.conf }
+snapshots: { set: { rewrite-size: 2kb } }
 version: "{program}-server --version"
 console: "env REDISCLI_AUTH={cluster.password} {program}-cli -c -h {client.host} -p {client.port}"
 package: redis

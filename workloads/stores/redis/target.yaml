@@ -8,7 +8,7 @@ set:
   wait: { default: "0", counts: others, about: "how many replicas must have a write before it counts (the WAIT command)" }
   options: { about: "extra server options, such as `--repl-timeout 5`" }
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
-  sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
+  sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync); needs `appendonly`" }
   rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "which node to back up: the initial master, or the replica n2" }
@@ -16,6 +16,7 @@ set:
 survives: nothing
 when:
   appendonly: { "yes": { survives: kill } }
+  sync: { always: { survives: power-failure } }
 run: "{program}-server {folder}/redis.conf [{options}...] [--auto-aof-rewrite-min-size {rewrite-size}]"
 sidecars: { sentinel: "sh {folder}/sentinel.sh" }
 before: ["sh {folder}/prepare.sh"]
