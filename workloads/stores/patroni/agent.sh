@@ -8,9 +8,10 @@ if [ "$(id -u)" = 0 ]; then
     exec setpriv --reuid="$user" --regid="$(id -g "$user")" --init-groups --pdeathsig=KILL sh "$0"
 fi
 # The first node creates the cluster, and the others copy it.
-until [ "$NODE" = n1 ] || [ -e "$FIRST_DIR/data" ]; do
+until [ "$NODE" = n1 ] || [ -e "$DIR/started" ] || [ -e "$FIRST_DIR/data/PG_VERSION" ]; do
     sleep 0.1
 done
+touch "$DIR/started"
 # Debian does not put the server programs on PATH.
 PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
 # Makes splitbrain count the server as a process of the node, so that it survives a kill of the agent.

@@ -24,6 +24,10 @@ bootstrap:
         wal_sender_timeout: 5s
         wal_receiver_timeout: 5s
         shared_buffers: 32MB
+        # A transaction keeps its connection while it waits for a lock or a standby, even if its client has gone.
+        client_connection_check_interval: 1s
+        deadlock_timeout: 20ms
+        max_connections: 200
         dynamic_shared_memory_type: mmap
         recovery_init_sync_method: syncfs
   initdb: [{encoding: UTF8}, {auth: password}, no-locale, no-sync, data-checksums]

@@ -33,6 +33,8 @@ services:
 run: sh {folder}/agent.sh
 ports: [rest]
 exits: [0]
+# An agent exits if it cannot reach etcd when it starts. Patroni's systemd unit has `Restart=on-failure`.
+exits-by-design: [1]
 # After a crash of all nodes, the agents restart the servers only over several rounds of their loop.
 timeouts: { settle: 60s }
 when:
