@@ -67,11 +67,16 @@ vars:
 explore:
   set:
     transaction-reads: for-update
-    # Otherwise a power cut makes a replica forget its primary. MySQL ignores those that it does not know.
-    options: --loose-sync-master-info=1 --loose-sync-relay-log=1 --loose-sync-relay-log-info=1
+    # Otherwise a power cut makes a replica forget its primary.
+    options: --sync-master-info=1 --sync-relay-log=1 --sync-relay-log-info=1
   guarantees:
     - name: semi-synchronous
       nodes: [3]
       set: { semi-sync: 1, semi-sync-timeout: 3600000 }
       except: { disk-flip: an operator has to copy a damaged replica again }
     - { name: alone, nodes: [1] }
+
+# docs/bugs.md describes these.
+known:
+  - { symptoms: no-crash, tests: [crash-images], log: prepared transactions! It means, issue: a kill during a shutdown leaves a prepared transaction }
+  - { symptoms: no-crash, under: [disk-torn], log: Aria recovery failed, issue: a system table does not survive a torn write }

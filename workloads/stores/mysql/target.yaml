@@ -26,7 +26,8 @@ set:
   replica-delay: { about: "how many seconds replicas wait before they apply a commit (SOURCE_DELAY)" }
   options: { about: "extra server options, such as `--innodb-flush-log-at-trx-commit=2`" }
   backup-of: null
-timeouts: { start: 90s }
+# A replica that is shut down while it receives a transaction waits 60 s for the rest ("STOP REPLICA Statement").
+timeouts: { start: 90s, stop: 90s }
 on-disk: { log: "#innodb_redo/#ib_redo*" }
 version: "{program} --version"
 console: env MYSQL_PWD={cluster.password} mysql -h {client.host} -P {client.port} -u splitbrain splitbrain
@@ -55,3 +56,19 @@ vars:
 when:
   # A replica that has skipped transactions would look behind forever, and its data would not be compared.
   position: { file-offset: { epoch: null, applied: null, committed: null } }
+
+explore:
+  set:
+    # With the default, O_DIRECT, the doublewrite buffer does not protect against torn pages (docs/bugs.md).
+    options: --innodb-flush-method=fsync --sync-source-info=1 --sync-relay-log=1
+
+# docs/bugs.md describes these.
+known:
+  - symptoms: [lost-write, stale-read]
+    tests: [disk-errors]
+    under: [disk-error, power-failure]
+    issue: &hole a failed sync and a power failure leave a hole in the redo log
+  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: is in the future!, issue: *hole }
+  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: CORRUPT LOG RECORD, issue: *hole }
+  - { symptoms: no-crash, under: [disk-torn], log: "Unable to read page [page id: space=0, page number=5]", issue: a torn TRX_SYS page is not restored }
+  - { symptoms: settled, tests: [crash-images], under: [power-failure], log: MY-011059, issue: "without relay_log_recovery, a replica may not resume" }

@@ -10,7 +10,8 @@ set:
   sets: { default: entries, values: [entries, values], about: "whether each element of a set is an entry, or a value of one entry" }
   directive: { about: "one more line for the database in slapd.conf, such as `dbnosync`" }
 leaders: many
-timeouts: { settle: 10s }
+# With a checkpoint after every write, a provider can take most of a minute to apply its backlog.
+timeouts: { settle: 60s }
 run: sh {folder}/start.sh
 before: ["sh {folder}/prepare.sh"]
 version: sh -c "PATH=$PATH:/usr/sbin; slapd -VV 2>&1 | grep -o 'slapd [0-9.]*'"
@@ -48,3 +49,10 @@ explore:
       except:
         "clock-*": providers need synchronized clocks
         wipe: an operator has to create the database again
+
+# docs/bugs.md describes these.
+known:
+  - { symptoms: no-crash, log: "slapd shutdown: waiting for", issue: "https://bugs.openldap.org/show_bug.cgi?id=8901" }
+  - { symptoms: divergence, under: [kill], issue: &unlogged an entry that is added during a crash is never replicated }
+  - { symptoms: divergence, under: [power-failure], issue: *unlogged }
+  - { symptoms: divergence, under: [disk-torn], issue: *unlogged }

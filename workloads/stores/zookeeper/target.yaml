@@ -58,3 +58,9 @@ explore:
   guarantees:
     # `sync` is no quorum operation, so a deposed leader can still answer with old data ("ZooKeeper Internals").
     - consistency: serializable
+
+# docs/bugs.md describes these. ZOOKEEPER-4712 has no entry, because it can lose writes under almost any fault.
+known:
+  - { symptoms: no-crash, log: persistence.FileHeader.deserialize, issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2332" }
+  - { symptoms: no-crash, tests: [crash-images], under: [power-failure], log: No snapshot found, issue: &first the first snapshot is not synced }
+  - { symptoms: no-crash, tests: [crash-images], under: [power-failure], log: Not able to find valid snapshots, issue: *first }

@@ -118,11 +118,15 @@ impl ZooKeeper {
         }
 
         let data = padded(value, self.value_size);
-        let done = match current {
+        let is_written = match current {
             Some((_, version)) => set(session, path, &data, Some(version)).await?,
             None => create(session, path, &data).await?,
         };
-        Ok(json!({ "done": done }))
+        if !is_written {
+            // The key changed after our read, and we don't know its new value.
+            return Err(OpError::Failed("conflict".to_string()));
+        }
+        Ok(json!({ "done": true }))
     }
 
     /// Writes to a resource guarded by a fencing token. The resource's znode holds the last write
