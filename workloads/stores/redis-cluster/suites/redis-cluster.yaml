@@ -16,13 +16,13 @@ tests:
   # The master is back before the node timeout, without its data, and its replica copies that, so WAIT
   # does not help. With `sync: everysec` the control could lose writes too, during a slow sync.
   - name: canary-master-restarts
-    target: { set: { wait: 1 } }
+    target: { set: { sync: always, wait: 1 } }
     workload: { set: { lists: 0 } }
     rate: 80
     duration: 7s
     faults: [{ kill: { node: leader, at: 2s, for: 500ms } }]
     expect: { fail: lost-write }
-    control: { set: { appendonly: "yes", sync: always } }
+    control: { set: { appendonly: "yes" } }
 
   - name: master-paused
     target: { set: { wait: 1 } }
