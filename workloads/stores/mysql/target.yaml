@@ -59,8 +59,8 @@ when:
 
 explore:
   set:
-    # With the default, O_DIRECT, the doublewrite buffer does not protect against torn pages (docs/bugs.md).
-    options: --innodb-flush-method=fsync --sync-source-info=1 --sync-relay-log=1
+    # Otherwise a power failure makes a replica forget its source.
+    options: --sync-source-info=1 --sync-relay-log=1
 
 # docs/bugs.md describes these.
 known:
@@ -71,4 +71,5 @@ known:
   - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: is in the future!, issue: *hole }
   - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: CORRUPT LOG RECORD, issue: *hole }
   - { symptoms: no-crash, under: [disk-torn], log: "Unable to read page [page id: space=0, page number=5]", issue: a torn TRX_SYS page is not restored }
+  - { symptoms: no-crash, under: [disk-torn], log: MY-013548, issue: a page and its doublewrite copy are both torn }
   - { symptoms: settled, tests: [crash-images], under: [power-failure], log: MY-011059, issue: "without relay_log_recovery, a replica may not resume" }

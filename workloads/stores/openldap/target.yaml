@@ -50,9 +50,6 @@ explore:
         "clock-*": providers need synchronized clocks
         wipe: an operator has to create the database again
 
-# docs/bugs.md describes these.
+# docs/bugs.md describes this. The divergence after a crash has no entry, because one let a run with `dbnosync` pass.
 known:
   - { symptoms: no-crash, log: "slapd shutdown: waiting for", issue: "https://bugs.openldap.org/show_bug.cgi?id=8901" }
-  - { symptoms: divergence, under: [kill], issue: &unlogged an entry that is added during a crash is never replicated }
-  - { symptoms: divergence, under: [power-failure], issue: *unlogged }
-  - { symptoms: divergence, under: [disk-torn], issue: *unlogged }

@@ -1,7 +1,7 @@
 # Several providers change the same entries, with correct clocks. OpenLDAP 2.5.13 fails these tests often, but
 # not always, so use `--repeat 5`. We found no setting that passes, so there are no controls.
 suite: openldap-conflicts
-target: { like: openldap, timeouts: { settle: 10s }, known: [] }
+target: { like: openldap, timeouts: { settle: 10s } }
 consistency: eventual
 defaults: { timeout: 3s }
 tests:

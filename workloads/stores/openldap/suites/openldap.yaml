@@ -2,7 +2,7 @@
 # are added to one entry need delta-syncrepl. Nothing protects against a wrong clock, so those controls have
 # a single server.
 suite: openldap
-target: { like: openldap, timeouts: { settle: 10s }, known: [] }
+target: { like: openldap, timeouts: { settle: 10s } }
 consistency: eventual
 conflicts: last-writer-wins
 defaults: { clients: 6, rate: 30, duration: 7s, timeout: 3s }
