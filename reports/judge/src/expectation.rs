@@ -113,9 +113,6 @@ pub(crate) fn after_known_bug(expectation: &mut Expectation, run: &Facts<'_>, ch
         expectation.optional.extend([FaultsTookEffect, AnyFault]);
         expectation.may_break.insert(Symptom::Check(Progress));
 
-        // Without automatic failover, the crashed node may be the only one that can serve.
-        is_down |= lacks_final_reads && !run.setup.guarantees_progress;
-
         // If too few nodes are left, the store can't serve.
         if run.retired() != run.tolerably_down() || run.restart_failure.is_some() {
             expectation
