@@ -81,7 +81,8 @@ fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -
     }
 
     worst(by_key.values().filter_map(|attempts| {
-        let (first, last) = (attempts.first()?, attempts.last()?);
+        let first = attempts.first()?;
+        let last = attempts.last()?;
         if rewrite::is_done(&last.outcome) {
             return None;
         }
