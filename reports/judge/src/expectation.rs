@@ -4,12 +4,18 @@
 //! For example, a canary that expects `lost-write` must show a lost write, may also show related
 //! anomalies such as stale reads, and doesn't need the evidence that a clean run needs.
 
+use std::collections::BTreeMap;
+
 use consistency_checker::final_state::agreement;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_record::CheckName::{self, *};
-use splitbrain_record::{Check, Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
+use splitbrain_record::{
+    Check, Event, Expect, Expectation, Metric, Purpose, Role, RunSetup, Symptom,
+};
 
 use crate::facts::Facts;
+use crate::measure::END;
+use crate::measure::members::members_at;
 use crate::{consequences, known, tolerated};
 
 /// The evidence we need before a clean history means anything. A canary that shows its anomaly
@@ -113,6 +119,8 @@ pub(crate) fn after_known_bug(expectation: &mut Expectation, run: &Facts<'_>, ch
         expectation.optional.extend([FaultsTookEffect, AnyFault]);
         expectation.may_break.insert(Symptom::Check(Progress));
 
+        is_down |= lacks_final_reads && awaits_promotion(run);
+
         // If too few nodes are left, the store can't serve.
         if run.retired() != run.tolerably_down() || run.restart_failure.is_some() {
             expectation
@@ -129,6 +137,23 @@ pub(crate) fn after_known_bug(expectation: &mut Expectation, run: &Facts<'_>, ch
             .optional
             .extend(names.filter(|name| matches!(name, Checker(_)) || name.is_gate()));
     }
+}
+
+/// Returns whether only an operator could make the store serve again: it does not guarantee a failover,
+/// and every surviving node last reported that it is a follower.
+fn awaits_promotion(run: &Facts<'_>) -> bool {
+    let mut roles = BTreeMap::new();
+    for record in run.events {
+        if let Event::Role { node, role, .. } = record.event
+            && role != Role::Silent
+        {
+            roles.insert(node, role);
+        }
+    }
+
+    let members = members_at(run.setup.target.nodes, run.events, END);
+    let mut survivors = members.iter().filter(|node| !run.down.contains(node));
+    !run.setup.guarantees_progress && survivors.all(|node| roles.get(node) == Some(&Role::Follower))
 }
 
 /// Returns the other symptoms that the flaw behind an anomaly usually causes.

@@ -1,6 +1,6 @@
 //! Tests that known bugs and damaged nodes only excuse the observations that match them.
 
-use splitbrain_record::RunResult::{Fail, Pass, Undecided};
+use splitbrain_record::RunResult::{self, Fail, Pass, Undecided};
 
 use super::*;
 
@@ -42,25 +42,47 @@ fn a_stall_is_covered_by_a_worse_stall_but_not_by_a_known_loss() {
     assert_eq!(["progress", "lost-write"].map(result), [Fail; 2]);
 }
 
+fn result_without_final_reads(case: &str, edits: &[Edit], added: &[&str]) -> RunResult {
+    let (mut events, _) = load_case(case, edits);
+    let us = events[events.len() - 1].us;
+    for event in added {
+        let event = serde_json::from_str(event).unwrap();
+        events.insert(events.len() - 1, EventRecord { us, event });
+    }
+
+    let lines = fs::read_to_string(cases().join(case).join("history.jsonl")).unwrap();
+    let load: String =
+        lines.split_inclusive('\n').take_while(|line| !line.contains("final")).collect();
+    let history = History { complete: true, ..jsonl::read(load.as_bytes()).unwrap() };
+    evaluate(&events, &history).unwrap().record.result
+}
+
 #[test]
 fn only_a_known_stall_excuses_missing_final_reads() {
-    let result = |added: &[&str]| {
-        let (mut events, _) = load_case("pass", &[known(r#""symptoms":"settled""#)]);
-        let us = events[events.len() - 1].us;
-        for event in added {
-            let event = serde_json::from_str(event).unwrap();
-            events.insert(events.len() - 1, EventRecord { us, event });
-        }
+    let bug = [known(r#""symptoms":"settled""#)];
 
-        let lines = fs::read_to_string(cases().join("pass/history.jsonl")).unwrap();
-        let load: String =
-            lines.split_inclusive('\n').take_while(|line| !line.contains("final")).collect();
-        let history = History { complete: true, ..jsonl::read(load.as_bytes()).unwrap() };
-        evaluate(&events, &history).unwrap().record.result
+    assert_eq!(result_without_final_reads("pass", &bug, &[NEVER_SETTLED]), Pass);
+    assert_eq!(result_without_final_reads("pass", &bug, &[]), Undecided);
+}
+
+#[test]
+fn a_known_crash_excuses_missing_final_reads_only_if_the_survivors_wait_for_a_promotion() {
+    let bug = known(r#""symptoms":"no-crash","log":"no entry""#);
+    let no_failover = (r#""guarantees_progress":true"#, r#""guarantees_progress":false"#);
+    let result = |edits: &[Edit], followers: &[&str]| {
+        let follows = |node| format!(r#"{{"role":{{"node":"{node}","role":"follower"}}}}"#);
+        let mut added: Vec<String> = followers.iter().map(follows).collect();
+        added.push(logged("n3", "no entry"));
+
+        let added: Vec<&str> = added.iter().map(String::as_str).collect();
+        result_without_final_reads("crash", edits, &added)
     };
 
-    assert_eq!(result(&[NEVER_SETTLED]), Pass);
-    assert_eq!(result(&[]), Undecided);
+    assert_eq!(result(&[bug, no_failover], &["n1", "n2"]), Pass);
+    assert_eq!(result(&[bug], &["n1", "n2"]), Undecided);
+    // In the first case n1 still leads, and in the second we know nothing about n2.
+    assert_eq!(result(&[bug, no_failover], &["n2"]), Undecided);
+    assert_eq!(result(&[bug, no_failover], &["n1"]), Undecided);
 }
 
 #[test]
