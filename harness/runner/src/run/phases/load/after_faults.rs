@@ -120,11 +120,12 @@ async fn await_standstill(run: &Run<'_>) {
     run.events.emit(Event::Note(note));
 }
 
-/// Sleeps for `time`, not counting overload or the time in which some node is down or starting.
+/// Sleeps for `time`, not counting the time in which some node is down or starting. Overload can at
+/// most double the wait, because a store that spins in a loop starves itself.
 async fn sleep_while_all_respond(run: &Run<'_>, time: Duration) {
     let began = run.clock.now();
     let mut counted = Duration::ZERO;
-    while counted < extended(&run.events, time, began) {
+    while counted < extended(&run.events, time, began).min(2 * time) {
         tokio::time::sleep(TICK).await;
         if run.cluster.status().borrow().silent_nodes().is_empty() {
             counted += TICK;
