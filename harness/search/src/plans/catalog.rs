@@ -51,6 +51,8 @@ pub(crate) enum Need {
     Peers,
     /// The cluster can lose a node and keep a majority.
     Minority,
+    /// The nodes talk to each other, and not just to services.
+    PeerLinks,
     /// The nodes don't only exchange datagrams.
     Connections,
     /// The nodes depend on no service, such as a coordinator.
@@ -338,6 +340,10 @@ pub(crate) fn check_need(
         ),
         Need::Peers => (variant.base.target.nodes > 1, "there is only one node"),
         Need::Minority => (variant.base.target.nodes > 2, "there are fewer than three nodes"),
+        Need::PeerLinks => (
+            calibration.resources.peer_links != Use::Unused,
+            "the nodes sent nothing to each other",
+        ),
         Need::Connections => {
             (calibration.resources.connections != Use::Unused, "the nodes only exchanged datagrams")
         }

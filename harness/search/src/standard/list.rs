@@ -131,6 +131,7 @@ pub(crate) enum Measurement {
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Resource {
+    /// TCP connections between nodes.
     Connections,
     Disks,
     WallClock,
@@ -140,6 +141,9 @@ impl Resource {
     /// Describes the evidence that the store doesn't use this resource, if there is any.
     pub(super) fn why_unused(self, seen: Resources) -> Option<&'static str> {
         let (usage, why) = match self {
+            Resource::Connections if seen.peer_links == Use::Unused => {
+                (seen.peer_links, "the nodes sent nothing to each other")
+            }
             Resource::Connections => (seen.connections, "the nodes only exchanged datagrams"),
             Resource::Disks => (seen.disks, "the load changed no file in `{data}`"),
             Resource::WallClock => (seen.wall_clock, "no node read its wall clock"),

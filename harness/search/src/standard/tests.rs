@@ -92,6 +92,16 @@ fn an_unused_resource_never_exempts_a_store_from_kills_partitions_or_power_failu
 }
 
 #[test]
+fn nodes_that_only_talk_to_services_get_no_faults_that_need_traffic_between_them() {
+    let resources = Resources { connections: Use::Used, ..UNUSED };
+    let survey = after(small("nodes: 3"), &[passed(resources); 3]);
+
+    assert!(not_applicable(&survey).contains(&"interrupted-catch-up"));
+    let broken_links = faults(&survey, "broken-links");
+    assert!(broken_links.contains("reset") && !broken_links.contains("packet"), "{broken_links}");
+}
+
+#[test]
 fn a_clock_is_tested_if_a_failover_read_it_or_we_could_not_tell() {
     for wall_clock in [Use::Used, Use::Unknown] {
         let failover = passed(Resources { wall_clock, ..UNUSED });

@@ -400,7 +400,8 @@ tests:
         faults:
           - delay: { node: all, scope: $peers, by: 40ms, spread: 40ms, for: 5s }
           - reset: { node: $leader, scope: $widest-scope, again: 300ms, at: 1s, for: 4s }
-      - faults:
+      - needs: [peer-links]
+        faults:
           - delay: { node: all, scope: $peers, by: 20ms, spread: 20ms, for: 1E + 1500ms }
           - packet: { node: all, loss: 10%, duplicate: 10%, for: 1E + 1500ms }
     otherwise: [reset: { node: $follower, scope: $peers, again: 300ms, for: 4s }]
