@@ -20,15 +20,29 @@ const ERROR_MARKERS: [&str; 11] = [
 ];
 
 /// Substrings that mark a program's dying message. None of them appears in its stack frames.
-const FATAL_MARKERS: [&str; 7] =
-    ["panic: ", "fatal error: ", "panicked at ", "\"panic\"", "\"fatal\"", "[ftl]", "[fatal]"];
+const FATAL_MARKERS: [&str; 8] = [
+    "assertion failure: ",
+    "panic: ",
+    "fatal error: ",
+    "panicked at ",
+    "\"panic\"",
+    "\"fatal\"",
+    "[ftl]",
+    "[fatal]",
+];
 
 /// How Go's runtime starts its report of a signal that doesn't become a panic.
 const GO_SIGNALS: [&str; 4] = ["SIGSEGV: ", "SIGABRT: ", "SIGBUS: ", "SIGILL: "];
 
-/// Substrings that mark a Go or Rust panic as a consequence of an earlier one.
-const SECONDARY_PANICS: [&str; 5] =
-    ["\tpanic: ", "PoisonError", "JoinError::Panic", "cannot unwind", "panic in a destructor"];
+/// Substrings that mark a panic or a failed assertion as a consequence of an earlier one.
+const SECONDARY_PANICS: [&str; 6] = [
+    "\tpanic: ",
+    "PoisonError",
+    "JoinError::Panic",
+    "cannot unwind",
+    "panic in a destructor",
+    "ib::fatal triggered",
+];
 
 /// The first words of messages that only announce an exit.
 const FAREWELLS: [&str; 4] = ["aborting", "exiting", "terminating", "shutting down"];
@@ -196,6 +210,17 @@ Node.js v20.20.2
         let expected = "3 [ERROR] [MY-012224] [InnoDB] Checksum mismatch in datafile";
         assert_eq!(cause(log), expected);
         assert_eq!(cause("[ERROR] Aborting\n"), "[ERROR] Aborting");
+    }
+
+    #[test]
+    fn innodb_is_named_by_its_failed_assertion_unless_a_fatal_error_caused_that() {
+        let advice = "Some pointers may be invalid and cause the dump to abort.";
+        let assertion = "[ERROR] [InnoDB] Assertion failure: trx0rec.cc:582:undo_rec_flags == 0x00";
+        assert_eq!(cause(&format!("{assertion}\n{advice}\n")), assertion);
+
+        let fatal = "[ERROR] [InnoDB] [FATAL] Tablespace '4' is corrupted";
+        let trap = "[ERROR] [InnoDB] Assertion failure: log0recv.cc:1205:ib::fatal triggered";
+        assert_eq!(cause(&format!("{fatal}\n{trap}\n{advice}\n")), fatal);
     }
 
     #[test]
