@@ -31,6 +31,7 @@ services:
     # An agent that connects before this message exits at once.
     ready: { log: enabled capabilities for version }
 run: sh {folder}/agent.sh
+survives: power-failure
 ports: [rest]
 exits: [0]
 # An agent exits if it cannot reach etcd when it starts. Patroni's systemd unit has `Restart=on-failure`.
@@ -42,6 +43,7 @@ when:
     # The agent starts the server, which outlives it.
     sidecar:
       run: sleep infinity
+      survives: nothing
       sidecars: { agent: "sh {folder}/agent.sh" }
       refuses:
         power-failure: &no-layer the agent starts PostgreSQL, and sidecars do not run on the file layer
@@ -91,10 +93,18 @@ vars:
 explore:
   set: { synchronous-mode: true, synchronous-mode-strict: true }
   guarantees:
-    # A deposed primary still answers reads, and transactions run at read committed.
+    # A deposed primary still answers reads.
     - nodes: [3]
-      consistency: read-committed
+      consistency: serializable
       workloads: [append]
       except:
         disk-flip: an operator has to copy a damaged standby again
         promote: only the synchronous standby can take over in a switchover
+
+# docs/bugs.md describes this.
+known:
+  - symptoms: came-back
+    tests: [disk-errors]
+    under: [disk-error, power-failure]
+    log: terminating walreceiver process due to administrator command
+    issue: a failed sync and a power failure leave a hole in the WAL

@@ -108,3 +108,11 @@ explore:
       consistency: snapshot-isolation
       workloads: [append]
       except: *repair
+
+# docs/bugs.md describes this.
+known:
+  - symptoms: came-back
+    tests: [disk-errors]
+    under: [disk-error, power-failure]
+    log: terminating walreceiver process due to administrator command
+    issue: a failed sync and a power failure leave a hole in the WAL
