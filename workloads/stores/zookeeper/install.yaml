@@ -8,5 +8,5 @@ zookeeper:
       - org.xerial.snappy:snappy-java:1.1.10.5
       - org.slf4j:slf4j-api:2.0.13
       - org.slf4j:slf4j-simple:2.0.13
-  version: 3.8.0
+  version: 3.9.6
   needs: [java]

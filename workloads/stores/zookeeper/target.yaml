@@ -59,8 +59,22 @@ explore:
     # `sync` is no quorum operation, so a deposed leader can still answer with old data ("ZooKeeper Internals").
     - consistency: serializable
 
-# docs/bugs.md describes these. ZOOKEEPER-4712 has no entry, because it can lose writes under almost any fault.
+# Seen in 3.9.6; docs/bugs.md describes them.
 known:
   - { symptoms: no-crash, log: persistence.FileHeader.deserialize, issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2332" }
-  - { symptoms: no-crash, tests: [crash-images], under: [power-failure], log: No snapshot found, issue: &first the first snapshot is not synced }
-  - { symptoms: no-crash, tests: [crash-images], under: [power-failure], log: Not able to find valid snapshots, issue: *first }
+  - { symptoms: no-crash, log: is older than the last zxid, issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2354" }
+  - { symptoms: no-crash, log: Found null in currentEpoch.tmp, issue: a kill leaves currentEpoch.tmp empty }
+  - { symptoms: no-crash, under: [disk-torn], log: invalid magic number, issue: a new log file can lack its header }
+  - { symptoms: no-crash, under: [power-failure], log: No snapshot found, issue: &unsynced snapshots are not synced }
+  - { symptoms: no-crash, under: [power-failure], log: Not able to find valid snapshots, issue: *unsynced }
+  - { symptoms: no-crash, under: [power-failure], log: Committed proposal cached out of order, issue: *unsynced }
+  - symptoms: [divergence, lost-write]
+    tests: [walk, sole-witness]
+    under: [power-failure]
+    log: Digests are not matching
+    issue: an unsynced snapshot overwrites the one from the leader
+  - symptoms: [divergence, lost-write]
+    tests: [disk-errors]
+    under: [disk-error, power-failure]
+    log: Digests are not matching
+    issue: a failed sync and a power failure leave a gap in the log
