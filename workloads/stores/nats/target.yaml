@@ -36,7 +36,8 @@ conformance:
   - { nodes: 3, set: { version: 2.15.3 }, consistency: read-committed, loads: [register] }
 
 explore:
-  set: { reads: leader }
+  # Debian 12 has 2.9.10, which loses updates without any fault, and cannot sync every write.
+  set: { version: 2.15.3, reads: leader }
   # A deposed leader still answers reads, so they can be stale.
   guarantees:
     - name: periodic-sync
@@ -52,3 +53,5 @@ known:
     under: [disk-error]
     log: Critical write error
     issue: a server stops replicating after a write error, apparently by design
+  # docs/bugs.md describes this.
+  - { symptoms: settled, log: Expected first catchup entry to be a snapshot, issue: a deposed leader takes minutes to catch up }

@@ -35,7 +35,14 @@ http:
 consistency: { linearizable: false, local: true }
 
 explore:
+  # Debian 12 has 0.3.11, which forgets its term and its vote at every restart (docs/bugs.md).
+  set: { version: 0.3.17 }
   guarantees:
     # Our server needs at least one peer.
     - nodes: [3, 5]
       except: { "disk-*": &storage the journal is a mapped file without syncs or checksums, power-failure: *storage }
+
+# Seen in 0.3.17; docs/bugs.md describes them.
+known:
+  - { symptoms: divergence, log: truncating already-applied log entries, issue: a follower can apply an entry that is later replaced }
+  - { symptoms: settled, tests: [long-partition, late-responses, short-reign], issue: a deposed leader is slow to catch up }
