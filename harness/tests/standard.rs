@@ -14,6 +14,17 @@ fn a_store_that_fails_without_faults_gets_no_further_tests() {
 }
 
 #[test]
+fn a_user_can_build_on_a_shipped_target_whose_guarantees_include_a_single_node() {
+    let directory = tempfile::tempdir().unwrap();
+    for store in ["mariadb", "redis"] {
+        let target = format!("{{ name: mine, like: {store} }}");
+        std::fs::write(directory.path().join("mine.yaml"), target).unwrap();
+
+        ends(directory.path(), "plan mine.yaml --standard", PASS, &["nothing-breaks"]);
+    }
+}
+
+#[test]
 #[ignore = "long"]
 fn only_the_power_failure_shows_that_a_store_syncs_too_late() {
     needs!(Fuse);

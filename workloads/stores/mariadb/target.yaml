@@ -61,8 +61,8 @@ vars:
   SEMI_SYNC: "{semi-sync}"
   REPLICA_DELAY: "{replica-delay}"
   BACKUP_OF: "{backup-of}"
-  REPLICA_HOST: "{n2.client.host}"
-  REPLICA_PORT: "{n2.client.port}"
+  REPLICA_HOST: "{next.client.host}"
+  REPLICA_PORT: "{next.client.port}"
 
 explore:
   set:
@@ -80,3 +80,13 @@ explore:
 known:
   - { symptoms: no-crash, tests: [crash-images], log: prepared transactions! It means, issue: a kill during a shutdown leaves a prepared transaction }
   - { symptoms: no-crash, under: [disk-torn], log: Aria recovery failed, issue: a system table does not survive a torn write }
+  - { symptoms: came-back, tests: [semi-synchronous.disk-errors], under: [disk-error], issue: a replica hangs when a write to its relay log fails }
+  - symptoms: lost-write
+    tests: [disk-errors]
+    under: [disk-error, power-failure]
+    issue: a failed sync and a power failure leave a hole in a buffered redo log
+  - symptoms: [serving, divergence]
+    under: [reset]
+    log: Master server does not read semi-sync messages
+    issue: a commit waits for the semi-synchronous timeout if its acknowledgements are lost
+  - { symptoms: serving, under: [disk-torn], log: bogus data in log event, issue: a replica cannot read past a torn event in the binary log }

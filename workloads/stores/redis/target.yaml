@@ -50,8 +50,8 @@ vars:
   SENTINEL_PORT: "{sentinel.client.port}"
   FIRST_MASTER: "{n1.advertised.host} {n1.advertised.port}"
   BACKUP_OF: "{backup-of}"
-  REPLICA_HOST: "{n2.client.host}"
-  REPLICA_PORT: "{n2.client.port}"
+  REPLICA_HOST: "{next.client.host}"
+  REPLICA_PORT: "{next.client.port}"
 
 status: { driver: status }
 role: /role
