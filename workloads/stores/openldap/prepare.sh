@@ -29,6 +29,7 @@ rootdn cn=admin,o=test
 directory $DATA/log
 maxsize 1000000000
 index entryCSN,objectClass,reqEnd,reqResult,reqStart,reqDN eq
+$DIRECTIVE
 overlay syncprov
 syncprov-nopresent true
 syncprov-reloadhint true

@@ -8,7 +8,7 @@ set:
   checkpoint: { default: "0", about: "writes between contextCSN checkpoints; 0 saves it only at a clean shutdown (syncprov-checkpoint)" }
   log-checkpoint: { default: "0", about: "the same for the log of delta-syncrepl" }
   sets: { default: entries, values: [entries, values], about: "whether each element of a set is an entry, or a value of one entry" }
-  directive: { about: "one more line for the database in slapd.conf, such as `dbnosync`" }
+  directive: { about: "one more line for each database in slapd.conf, such as `dbnosync`" }
 leaders: many
 # With a checkpoint after every write, a provider can take most of a minute to apply its backlog.
 timeouts: { settle: 60s }
@@ -50,6 +50,9 @@ explore:
         "clock-*": providers need synchronized clocks
         wipe: an operator has to create the database again
 
-# docs/bugs.md describes this. The divergence after a crash has no entry, because one let a run with `dbnosync` pass.
+# docs/bugs.md describes these.
 known:
   - { symptoms: no-crash, log: "slapd shutdown: waiting for", issue: "https://bugs.openldap.org/show_bug.cgi?id=8901" }
+  - { symptoms: divergence, under: [kill], issue: &unlogged an entry that is added during a crash is never replicated }
+  - { symptoms: divergence, under: [power-failure], issue: *unlogged }
+  - { symptoms: divergence, under: [disk-torn], issue: *unlogged }
