@@ -4,10 +4,11 @@
 name: antietcd
 about: antietcd, a replacement for etcd in JavaScript
 run: >-
-  antietcd --ip {client.host} --port {client.port} --data {data}.gz --node_id {node}
+  antietcd --ip {client.host} --port {client.port} --data {data}/db.gz --node_id {node}
   --cluster_key {cluster} --cluster {all.node}=http://{all.dial}
   --stale_read {stale-reads} --election_timeout 1000 --heartbeat_timeout 200 --leadership_timeout 600
 set: { stale-reads: 0 }
+before: ["mkdir -p {data}"]
 package: antietcd
 crash: ["Error: BUG:"]
 
@@ -50,3 +51,8 @@ fails:
 explore:
   # A single node never elects itself.
   guarantees: [{ nodes: [3, 5] }]
+
+# docs/bugs.md describes these.
+known:
+  - { symptoms: no-crash, log: "Error: BUG: revision", issue: a new leader drops the locks that a change still holds }
+  - { symptoms: lost-write, under: [power-failure], issue: the directory is not synced after the database is renamed }
