@@ -109,10 +109,11 @@ explore:
       workloads: [append]
       except: *repair
 
-# docs/bugs.md describes this.
+# docs/bugs.md describes these.
 known:
   - symptoms: came-back
     tests: [disk-errors]
     under: [disk-error, power-failure]
     log: terminating walreceiver process due to administrator command
     issue: a failed sync and a power failure leave a hole in the WAL
+  - { symptoms: no-crash, tests: [crash-images], log: '"postmaster.pid" is empty', issue: a crash during startup leaves postmaster.pid empty }
