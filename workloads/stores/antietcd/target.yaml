@@ -52,7 +52,6 @@ explore:
   # A single node never elects itself.
   guarantees: [{ nodes: [3, 5] }]
 
-# docs/bugs.md describes these.
+# docs/bugs.md describes this. The lost writes have no entry, because we have not explained all of them.
 known:
   - { symptoms: no-crash, log: "Error: BUG: revision", issue: a new leader drops the locks that a change still holds }
-  - { symptoms: lost-write, under: [power-failure], issue: the directory is not synced after the database is renamed }
