@@ -63,4 +63,5 @@ explore:
 
 # docs/bugs.md describes this.
 known:
-  - { symptoms: no-crash, tests: [crash-images], log: prepared transactions! It means, issue: a kill during a shutdown leaves a prepared transaction }
+  # The ring stays broken while that server is down, so the other two diverge.
+  - { symptoms: [no-crash, divergence], tests: [crash-images], log: prepared transactions! It means, issue: a kill during a shutdown leaves a prepared transaction }
