@@ -56,3 +56,4 @@ known:
   - { symptoms: divergence, under: [kill], issue: &unlogged an entry that is added during a crash is never replicated }
   - { symptoms: divergence, under: [power-failure], issue: *unlogged }
   - { symptoms: divergence, under: [disk-torn], issue: *unlogged }
+  - { symptoms: [lost-write, divergence], under: [disk-error], log: adding log entry, issue: a write is acknowledged although its access log record failed }
