@@ -8,7 +8,7 @@ use splitbrain_disk::Loss;
 
 use super::*;
 
-/// Returns the creation of a file that has the same owner as `directory`.
+/// Returns a `Change::Create` for a file with the same owner as `directory`.
 fn create_in(directory: &Path, number: u64, path: &str, mode: u32) -> Change {
     let metadata = directory.metadata().unwrap();
     Change::Create {

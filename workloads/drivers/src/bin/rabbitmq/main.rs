@@ -104,7 +104,7 @@ impl RabbitMq {
     ) -> Result<Json, OpError> {
         let mut received = self.received.lock().await;
 
-        // The queue looks empty while its messages are on their way to us, so we mark its end.
+        // The queue reports no messages while deliveries are in flight, so we read up to a marker.
         let marker = format!("end-marker={}", self.reads.fetch_add(1, Ordering::Relaxed));
         self.publish(&connection.channel, &marker).await?;
         consume(&connection.amqp, &marker, &mut received).await?;
@@ -139,8 +139,8 @@ impl RabbitMq {
     }
 }
 
-/// Adds messages to `received` until it has `marker`, none has arrived for `QUIET`, and the queue is
-/// empty.
+/// Drains the queue into `received`. Returns once `marker` has arrived, no message has been
+/// delivered for `QUIET`, and the queue is empty.
 async fn consume(amqp: &Amqp, marker: &str, received: &mut Vec<String>) -> Result<(), OpError> {
     let channel = amqp.create_channel().await?;
     let consumer = channel
