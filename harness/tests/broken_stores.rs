@@ -260,7 +260,7 @@ fn a_pointer_that_never_finds_its_field_is_not_charged_to_the_store() {
     let toy = Toy::new().workload("counter");
     toy.instead_of(r#""{by}" }, value: /value"#, r#""{by}" }, value: /sum"#)
         .target("timeouts: { settle: 2s }")
-        .ends(ENVIRONMENT, &["before any fault", "malformed-answer"]);
+        .ends(ENVIRONMENT, &["before any fault", "malformed-response"]);
 }
 
 #[test]

@@ -14,10 +14,7 @@ use crate::program;
 
 /// Returns the YAML example that contains `text`.
 fn example(text: &str) -> Value {
-    let guides = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides");
-    let pages =
-        ["ci.md", "ci-advanced.md"].map(|name| fs::read_to_string(guides.join(name)).unwrap());
-    let page = pages.concat();
+    let page = include_str!("../../docs/guides/ci.md");
     let mut blocks = page.split("```yaml\n").skip(1).filter_map(|item| item.split("```").next());
     let block = blocks.find(|block| block.contains(text)).expect(text);
     serde_yaml::from_str(block).unwrap()

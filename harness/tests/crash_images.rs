@@ -1,4 +1,4 @@
-//! Tests `explore --crash-points` against `toy_store.py`, and `explore --write` against shell commands.
+//! Tests `explore --crash-images` against `toy_store.py`, and `explore --write` against shell commands.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ use crate::program::ends;
 fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("suite.yaml"), toy.write_to(&directory)).unwrap();
-    ends(directory.path(), &format!("explore suite.yaml --crash-points -j 2 {options}"), code, &[]);
+    ends(directory.path(), &format!("explore suite.yaml --crash-images -j 2 {options}"), code, &[]);
 
     let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
     (directory, report.split_whitespace().collect::<Vec<_>>().join(" "))

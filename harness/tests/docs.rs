@@ -90,6 +90,7 @@ fn pages_below(directory: &Path) -> Vec<PathBuf> {
 pub(crate) fn pages() -> Vec<PathBuf> {
     let mut pages = pages_below(&root().join("docs"));
     pages.extend(crate::suites::store_pages());
+    pages.extend(pages_below(&root().join("node")));
     pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|file| root().join(file)));
     pages
 }
@@ -354,6 +355,13 @@ fn execute(page: &str, compare: Comparison) -> usize {
     checked
 }
 
+/// Returns the text below a second-level heading in a guide.
+fn section(guide: &str, heading: &str) -> String {
+    let page = fs::read_to_string(root().join("docs/guides").join(guide)).unwrap();
+    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
+    rest.split("\n## ").next().unwrap().to_string()
+}
+
 #[test]
 #[ignore = "it downloads Consul"]
 fn the_tutorial_does_what_it_says() {
@@ -371,27 +379,21 @@ fn the_driver_in_the_guide_works() {
 #[test]
 #[ignore = "long"]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
-    assert_eq!(
-        execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap(), shows),
-        2
-    );
+    assert_eq!(execute(&section("concepts.md", "Breaking a cluster by hand"), shows), 2);
 }
 
 #[test]
 #[ignore = "long"]
 fn a_script_gets_its_verdict_as_its_page_says() {
-    assert_eq!(
-        execute(&fs::read_to_string(root().join("docs/guides/your-workload.md")).unwrap(), shows),
-        1
-    );
+    assert_eq!(execute(&section("applications.md", "From a script to a verdict"), shows), 1);
 }
 
 /// We only check that each concept has a command. The two tests that cover all pages check the
 /// commands themselves.
 #[test]
 fn every_concept_has_a_command() {
-    let page = fs::read_to_string(root().join("docs/guides/concepts.md")).unwrap();
-    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| **"));
+    let table = section("concepts.md", "The concepts");
+    let rows = table.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| **"));
 
     for row in rows.skip(1) {
         let command = row.rsplit(" | `").next().and_then(|rest| rest.split('`').next()).unwrap();
@@ -401,10 +403,7 @@ fn every_concept_has_a_command() {
 
 #[test]
 fn the_first_example_of_a_history_is_judged_as_its_page_says() {
-    let page = fs::read_to_string(root().join("docs/guides/checking-a-history.md")).unwrap();
-    let (_, part) = page.split_once("## A first example\n").unwrap();
-    let (example, _) = part.split_once("\n## ").unwrap();
-    assert_eq!(execute(example, shows), 2);
+    assert_eq!(execute(&section("histories.md", "A first example"), shows), 2);
 }
 
 /// Returns the vocabulary in a report: headings, column names, row labels, and the reasons why

@@ -158,7 +158,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
 #[test]
 fn every_seeded_bug_is_caught_where_the_docs_say() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("docs/internals/seeded-bugs.md")).unwrap();
+    let page = fs::read_to_string(root.join("node/README.md")).unwrap();
     let read = |name: &str| fs::read_to_string(suites().join(name)).unwrap();
     let (bugs, disk) = (read("seeded-bugs.yaml"), read("disk.yaml"));
     let (_, table) = page.split_once("## The bugs, and what finds each").unwrap();

@@ -166,7 +166,7 @@ impl Failure {
     }
 }
 
-/// Why a request failed. `docs/reference/http-api.md` explains each kind.
+/// Why a request failed. `node/http-api.md` explains each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FailureKind {

@@ -1,4 +1,4 @@
-//! Runs the examples in docs/reference/http-api.md against real nodes, and compares the output with
+//! Runs the examples in node/http-api.md against real nodes, and compares the output with
 //! what the page says.
 
 use std::net::TcpListener;
@@ -103,8 +103,7 @@ fn curl(command: &str) -> Option<Value> {
 fn page_in(dir: &Path) -> String {
     let free: Vec<TcpListener> =
         ADDRESSES.iter().map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    let page = include_str!("../../docs/reference/http-api.md")
-        .replace("/tmp/", &format!("{}/", dir.display()));
+    let page = include_str!("../http-api.md").replace("/tmp/", &format!("{}/", dir.display()));
     ADDRESSES.iter().zip(free).fold(page, |page, (address, free)| {
         page.replace(address, &free.local_addr().expect("its address").to_string())
     })

@@ -1,4 +1,4 @@
-//! Checks the structure that docs/internals/store.md describes: its files and functions, the places that read
+//! Checks the structure that node/internals.md describes: its files and functions, the places that read
 //! each switch, and the layers.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_node::settings::{PROFILES, SWITCHES};
 
-const PAGE: &str = include_str!("../../docs/internals/store.md");
+const PAGE: &str = include_str!("../internals.md");
 
 /// A file below `src`, and a function in it.
 type CodeLocation = (String, String);
@@ -40,6 +40,11 @@ fn sources() -> BTreeMap<String, String> {
     paths.into_iter().map(source).collect()
 }
 
+/// The part of the page that describes the code. The rest describes a node's files on disk.
+fn code_section() -> &'static str {
+    PAGE.split_once("\n## What a node keeps on disk\n").expect("the page has this heading").0
+}
+
 /// The words in backticks.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
@@ -65,7 +70,7 @@ fn every_file_and_function_that_the_page_names_exists() {
     let named: BTreeSet<&str> = SWITCHES.iter().map(|switch| switch.name).collect();
     let profiles: BTreeSet<&str> = PROFILES.iter().map(|profile| profile.name).collect();
     let (mut files, mut functions) = (0, 0);
-    for word in words(PAGE).filter(|word| !word.starts_with("node/src")) {
+    for word in words(code_section()).filter(|word| !word.starts_with("node/src")) {
         if word.ends_with(".rs") {
             assert!(sources.contains_key(&full_path(word)), "there is no file {word}");
             files += 1;

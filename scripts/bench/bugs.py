@@ -47,8 +47,8 @@ class Published:
     why: str = ""
     # A pattern that its plan must contain.
     plan: str = ""
-    # Whether the search is limited to crash points.
-    only_crash_points: bool = False
+    # Whether the search is limited to crash images.
+    only_crash_images: bool = False
 
     def shows_in(self, run, _directory):
         found = symptoms(run)
@@ -64,7 +64,7 @@ class Seeded:
     # The settings under which the code of the bug runs, and what the store then guarantees.
     settings: str = ""
     level: str = ""
-    only_crash_points = False
+    only_crash_images = False
 
     @property
     def name(self):
@@ -93,14 +93,14 @@ BUGS = [
     Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
     Published("etcd/20221", "etcd", ("nonmonotonic-poll",)),
     Published("etcd/18089", "etcd", ("poll-skip",), unless=("divergence",), plan="name: compact"),
-    Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", only_crash_points=True),
+    Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", only_crash_images=True),
     Published("etcd/14685", "etcd@3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
     Published("etcd-3.4.3/10219", OLD_ETCD, ("came-back",), why="is out of range"),
     Published("etcd-3.4.3/11613", OLD_ETCD, ("resurrected", "divergence"), plan="name: defragment"),
     Published("etcd-3.4.3/18810", OLD_ETCD, ("no-crash",), why="nil pointer", plan="syscall:|disk-(full|error):"),
-    Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snapshot file|slice bounds out of range", only_crash_points=True),
-    Published("nats/8475", "nats@2.12.1 --focus sync-always", ("lost-write",), plan="value-size", only_crash_points=True),
-    Published("zookeeper/2354", "zookeeper@3.9.6", ("no-crash",), why="older than the last zxid", only_crash_points=True),
+    Published("etcd-3.4.3/22340", f"{OLD_ETCD} --posix", ("no-crash",), why="snapshot file|slice bounds out of range", only_crash_images=True),
+    Published("nats/8475", "nats@2.12.1 --focus sync-always", ("lost-write",), plan="value-size", only_crash_images=True),
+    Published("zookeeper/2354", "zookeeper@3.9.6", ("no-crash",), why="older than the last zxid", only_crash_images=True),
     Published("nats/7567", "nats@2.12.1", ("lost-write",), plan="(power-failure|disk-torn):"),
     Published("postgres-12.3/write-skew", "postgres@12.3", ("g2",)),
     Published("postgres/long-fork", "postgres", ("g-nonadjacent",), plan="clients: stay"),
@@ -177,7 +177,7 @@ def search(bugs, strategy, seed, options):
     if directory.exists() and not options.resume:
         shutil.rmtree(directory)
     directory.mkdir(exist_ok=True)
-    method = ["--crash-points"] if bugs[0].only_crash_points and strategy == "search" else STRATEGIES[strategy]
+    method = ["--crash-images"] if bugs[0].only_crash_images and strategy == "search" else STRATEGIES[strategy]
 
     def runs():
         return [run for run in logged_runs(directory) if run["seconds"] <= options.budget]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the CPU time that `explore --crash-points` needs for each image whose data it checks.
+"""Measures the CPU time that `explore --crash-images` needs for each image whose data it checks.
 
     scripts/bench/crash-images.py PROGRAM TARGET [OPTION...]
     scripts/bench/crash-images.py target/release/splitbrain etcd --set nodes=3 --budget 3m
@@ -27,7 +27,7 @@ def search(program, arguments):
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o755)
         began, totals = time.monotonic(), [busy_seconds()]
-        process = subprocess.Popen([program, "explore", *arguments, "--crash-points", "--no-shrink", "--out", directory])
+        process = subprocess.Popen([program, "explore", *arguments, "--crash-images", "--no-shrink", "--out", directory])
         while process.poll() is None:
             time.sleep(max(0, began + len(totals) - time.monotonic()))
             totals.append(busy_seconds())

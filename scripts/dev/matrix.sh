@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the mutation test of the harness: a flaw of the test store must not pass, and a harmless variant must
-# not fail. docs/internals/matrix.md explains it.
+# not fail. docs/internals/extending.md explains it.
 #
 #   scripts/dev/matrix.sh                 # every cell, and a replay of each
 #   scripts/dev/matrix.sh --covering      # a part with every row and column, as in CI

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Regenerates the table in docs/reference/replication-models.md from runs of the built-in store.
+"""Regenerates the table in node/README.md from runs of the built-in store.
 
 Usage: scripts/dev/replication-models.py [SEED]      (about three minutes; use an idle machine)
 SPLITBRAIN=FILE uses that binary instead of building one.
@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs/reference/replication-models.md"
+PAGE = ROOT / "node/README.md"
 
 # The column, the profile, the guarantee, and the node that the faults hit.
 MODELS = [

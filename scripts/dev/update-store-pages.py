@@ -16,7 +16,7 @@ STORES = ROOT / "workloads/stores"
 HEADING = """
 ## All runs
 
-Generated from runs; [these notes](../../../docs/internals/store-pages.md#how-the-tables-are-made) explain the columns.
+Generated from runs; [these notes](../../../docs/internals/extending.md#how-the-tables-are-made) explain the columns.
 
 """
 

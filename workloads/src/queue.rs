@@ -64,8 +64,8 @@ impl Workload for QueueSpec {
             random: seed.stream("workload"),
             queues: (0..self.queues).map(key).collect(),
             next_value: 1,
-            ends: FxHashMap::default(),
-            fronts: FxHashMap::default(),
+            tails: FxHashMap::default(),
+            heads: FxHashMap::default(),
         })
     }
 
@@ -85,10 +85,10 @@ struct QueueGenerator {
     queues: Keys,
     /// Unique across queues, so that a value identifies one operation.
     next_value: i64,
-    /// Each queue's last observed tail (`ends`) and head (`fronts`) position. A missing entry means
+    /// Each queue's last observed tail and head position. A missing entry means
     /// 0.
-    ends: FxHashMap<Key, u32>,
-    fronts: FxHashMap<Key, u32>,
+    tails: FxHashMap<Key, u32>,
+    heads: FxHashMap<Key, u32>,
 }
 
 impl Generator for QueueGenerator {
@@ -96,12 +96,12 @@ impl Generator for QueueGenerator {
         let slot = self.random.random_range(0..self.queues.len());
         if self.random.random_range(0..100) >= ENQUEUE_PERCENT {
             let queue = self.queues.current(slot);
-            let at = self.fronts.get(&queue).copied().unwrap_or(0);
+            let at = self.heads.get(&queue).copied().unwrap_or(0);
             return Some(Op::Dequeue { queue, at });
         }
 
         let queue = self.queues.for_write(slot);
-        let at = self.ends.get(&queue).copied().unwrap_or(0);
+        let at = self.tails.get(&queue).copied().unwrap_or(0);
         let value = Value(self.next_value);
         self.next_value += 1;
         Some(Op::Enqueue { queue, value, at })
@@ -115,8 +115,8 @@ impl Generator for QueueGenerator {
         self.queues.completed(op, outcome);
 
         let (positions, at) = match op {
-            Op::Enqueue { at, .. } => (&mut self.ends, *at),
-            Op::Dequeue { at, .. } => (&mut self.fronts, *at),
+            Op::Enqueue { at, .. } => (&mut self.tails, *at),
+            Op::Dequeue { at, .. } => (&mut self.heads, *at),
             _ => return,
         };
         let position = positions.entry(op.key().clone()).or_insert(0);

@@ -2,13 +2,13 @@
 #
 # Any node coordinates a request. Each key has `n` replicas, of which a read asks `r` and a write `w`
 # (3, 2 and 2 by default). A canary turns one safeguard off, and its control has the same plan with
-# the safeguard on. docs/reference/replication-models.md explains the results.
+# the safeguard on. node/README.md explains the results.
 suite: leaderless
 target: { store: { profile: leaderless } }
 consistency: regular
 defaults: { clients: 6, rate: 100, duration: 4s, timeout: 1s }
 tests:
-  # --- all protections on ---
+  # --- all safeguards on ---
 
   - name: quorums-are-regular
     workload: { register: { keys: 8, compare-and-sets: 0 } }

@@ -2,7 +2,7 @@
 #
 # Every canary runs a store with one bug (`splitbrain list bugs`). Its control is the same test
 # without the bug. The faults wait for conditions, so that the result does not depend on luck.
-# docs/internals/seeded-bugs.md says what finds the other bugs.
+# node/README.md says what finds the other bugs.
 suite: seeded-bugs
 target:
   store: { nodes: 3, profile: raft }

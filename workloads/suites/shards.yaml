@@ -3,12 +3,12 @@
 #
 # Each shard is a group with its own leader, and any node routes. The `reshard` task moves about half of
 # the keys to other groups. A canary turns one safeguard off, and its control has the same plan with the
-# safeguard on. docs/internals/sharded-store.md explains the results.
+# safeguard on. node/README.md explains the results.
 suite: shards
 target: { store: { profile: sharded } }
 defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }
 tests:
-  # --- all protections on ---
+  # --- all safeguards on ---
 
   - name: bank-across-shards
     workload: { bank: { accounts: 16, reads: 20 } }

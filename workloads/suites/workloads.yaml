@@ -1,7 +1,7 @@
 # Every workload on a store with all safeguards on, while the leader is killed and cut off. Each
 # checker also has a canary: a weakened store that it must catch.
 #
-# The canaries for `register` and `set` are in release.yaml and protections.yaml. `bank` has no
+# The canaries for `register` and `set` are in release.yaml and safeguards.yaml. `bank` has no
 # canary: no switch of the store can break a transaction in half, and so change the sum. A recorded
 # history shows that its checker can fail.
 suite: workloads

@@ -1,5 +1,5 @@
 //! Parses YAML into a tree using saphyr-parser, and writes YAML using serde_yaml (see
-//! docs/internals/decisions/0001-serde-yaml.md).
+//! docs/internals/extending.md).
 //!
 //! For example, the parser turns `a: [1]` into the events map start, `a`, list start, `1`, list end
 //! and map end. We store the events and then build the tree from them, keeping each value's

@@ -19,7 +19,7 @@ use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_search::campaign::Campaign;
 use splitbrain_search::campaign::log::Log;
-use splitbrain_search::explore::{CRASH_POINT, Explorer, Options, RANDOM};
+use splitbrain_search::explore::{CRASH_IMAGES, Explorer, Options, RANDOM};
 use splitbrain_search::replay::RecordedRun;
 use splitbrain_search::subject::Subject;
 
@@ -36,7 +36,7 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 #[command(after_help = "\
 Examples:
   splitbrain explore my-store.yaml --budget 8h
-  splitbrain explore my-store.yaml --crash-points
+  splitbrain explore my-store.yaml --crash-images
   splitbrain explore --write './my-tool add {data}/db' --check './my-tool verify {data}/db'
   splitbrain explore store --focus power-failure --focus follow-up --workload watch
   splitbrain explore store --set bug=vote-twice --first")]
@@ -66,7 +66,7 @@ pub(super) struct Args {
     random: bool,
     /// Test only crash recovery, at each of the store's file operations
     #[arg(long, conflicts_with = "random")]
-    crash_points: bool,
+    crash_images: bool,
     /// Also test power failures that lose a new file name unless its own directory was synced
     #[arg(long)]
     posix: bool,
@@ -138,8 +138,8 @@ impl Search<'_> {
         if args.random {
             shapes.push(RANDOM.to_string());
         }
-        if args.crash_points || args.program.is_given() {
-            shapes.push(CRASH_POINT.to_string());
+        if args.crash_images || args.program.is_given() {
+            shapes.push(CRASH_IMAGES.to_string());
         }
 
         let options = Options {

@@ -23,7 +23,7 @@ const SUITES_TITLE: &str = "suites: `splitbrain run NAME`";
 
 /// The built-in store's suites that appear in the short list.
 const MAIN_SUITES: [&str; 6] =
-    ["release", "multi-leader", "leaderless", "shards", "seeded-bugs", "protections"];
+    ["release", "multi-leader", "leaderless", "shards", "seeded-bugs", "safeguards"];
 
 /// Like [`text::wrapped`], but replaces any words that would need a second line with `...`.
 fn cut_to_one_line(label: &str, meaning: &str) -> Vec<String> {

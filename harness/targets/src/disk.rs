@@ -1,5 +1,5 @@
 //! The protocol for controlling a node's disk fault layer: two JSON files in a control directory
-//! (docs/internals/store-on-disk.md).
+//! (node/internals.md).
 //!
 //! We write a `DiskControl` to give orders, and read a `DiskReport` to see their effect. For
 //! example, we order syncs to fail, and later find that `failed_syncs` went up.

@@ -166,7 +166,7 @@ test_search() {
 
 # Prints the Job in the guide, for the release suite and the test images.
 job_in_the_guide() {
-  sed -n '/^apiVersion: batch/,/claimName/p' "$here/../../../docs/guides/ci-advanced.md" |
+  sed -n '/^apiVersion: batch/,/claimName/p' "$here/../../../docs/guides/ci.md" |
     sed 's|registry.example.org/.*|lab/splitbrain:1|; s/generateName: .*/name: splitbrain-suite/; /cpu: /d
       /securityContext/d; s/my-store.yaml/release/; s/parallelism: 5/parallelism: 2/'
 }

@@ -1,4 +1,4 @@
-//! Multi-leader and leaderless replication, without I/O. See `docs/internals/eventual-store.md` for
+//! Multi-leader and leaderless replication, without I/O. See `node/internals.md` for
 //! the design.
 //!
 //! Both models keep one mergeable record per key (`record.rs`), and send changed records to the

@@ -1,4 +1,4 @@
-//! The contents of `/status`, `/members` and `/metrics`; see `docs/reference/http-api.md`.
+//! The contents of `/status`, `/members` and `/metrics`.
 
 use serde_json::{Value, json};
 

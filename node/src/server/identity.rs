@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn protections_can_change_at_a_restart_and_members_only_without_the_check() {
+    fn safeguards_can_change_at_a_restart_and_members_only_without_the_check() {
         restart(first_of(3, "raft", ""), first_of(3, "async", "")).unwrap();
         restart(first_of(3, "raft", ""), first_of(1, "raft", "members-check=off")).unwrap();
     }

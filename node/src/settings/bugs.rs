@@ -5,7 +5,7 @@
 //! acknowledge-before-fsync`, the `raft` profile still predicts no anomalies, yet a power failure
 //! can lose an acknowledged write.
 //!
-//! `docs/internals/seeded-bugs.md` says which test finds each bug.
+//! `node/README.md` says which test finds each bug.
 
 use std::fmt;
 use std::str::FromStr;
@@ -422,7 +422,7 @@ mod tests {
 
     #[test]
     fn the_documentation_lists_every_bug() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/seeded-bugs.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
         let page = std::fs::read_to_string(path).expect("the page is there");
         for row in BUGS {
             assert!(page.contains(&format!("| `{}` |", row.name)), "{} is not in it", row.name);

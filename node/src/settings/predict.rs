@@ -6,8 +6,8 @@
 //! them.
 //!
 //! An empty prediction is a guarantee. The simulation checks these guarantees and searches for the
-//! predicted anomalies. `workloads/suites/protections.yaml` does the same with real processes, and
-//! `docs/reference/protections.md` compares the two.
+//! predicted anomalies. `workloads/suites/safeguards.yaml` does the same with real processes, and
+//! `node/README.md` compares the two.
 
 use serde::Serialize;
 
@@ -19,7 +19,7 @@ use super::{
 /// The anomalies that settings can allow. They are serialized with the names that verdicts use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "docs/reference/checker.md defines them")]
+#[expect(missing_docs, reason = "docs/reference/checkers.md defines them")]
 pub enum Anomaly {
     LostWrite,
     LostUpdate,
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn every_disabled_protection_predicts_an_anomaly() {
+    fn every_disabled_safeguard_predicts_an_anomaly() {
         assert!(anomalies("raft", &[]).is_empty());
         for switch in [
             "replication=async",
@@ -371,7 +371,7 @@ mod tests {
 
     #[test]
     fn every_canary_of_the_suite_expects_what_is_predicted() {
-        let suite = include_str!("../../../workloads/suites/protections.yaml");
+        let suite = include_str!("../../../workloads/suites/safeguards.yaml");
         let mut canaries = 0;
         let (mut target, mut expected) = (String::new(), None);
         for line in suite.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
@@ -386,7 +386,7 @@ mod tests {
                 let mut predicted = suite_anomalies(&target);
                 if target.contains("weak-reads") {
                     // Caused by clients that omit their session token, not by a node setting
-                    // (docs/reference/protections.md).
+                    // (node/README.md).
                     predicted.extend([("read-your-writes", true), ("stale-read", false)]);
                 }
                 if target.contains("without-peers") {

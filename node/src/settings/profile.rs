@@ -1,5 +1,5 @@
 //! Profiles: named presets for all switches.
-//! `docs/reference/protections.md` says which real system's configuration each one mirrors.
+//! `node/README.md` says which real system's configuration each one mirrors.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The contents of `/status`, `/members` and `/metrics` with shards; see `docs/internals/sharded-store.md`.
+//! The contents of `/status`, `/members` and `/metrics` with shards.
 
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@
 //! applied to the state machine. With all safeguards on, this is Raft (Ongaro and Ousterhout, "In
 //! search of an understandable consensus algorithm", 2014). Other settings give, for example,
 //! asynchronous replication with failover. All settings run the same code, and
-//! `docs/internals/store.md` lists where each switch is read.
+//! `node/internals.md` lists where each switch is read.
 //!
 //! A [`Core`] has a [`Role`], and a [`Context`] for the state that survives role changes.
 //! Role-specific logic lives in [`Leader`], [`Follower`] and [`Candidate`]. `Core`'s own methods

@@ -286,7 +286,7 @@ pub(crate) enum Answer {
     Owner(Box<Placement>),
 }
 
-/// Why a command was refused. `docs/reference/http-api.md` explains each.
+/// Why a command was refused. `node/http-api.md` explains each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
     NotANumber,

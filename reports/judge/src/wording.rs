@@ -19,7 +19,7 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         AnomalyKind::FlipFlop => ("flip-flop", "flip-flops"),
         AnomalyKind::FutureRead => ("future read", "future reads"),
         AnomalyKind::Phantom => ("phantom value", "phantom values"),
-        AnomalyKind::MalformedAnswer => ("malformed response", "malformed responses"),
+        AnomalyKind::MalformedResponse => ("malformed response", "malformed responses"),
         AnomalyKind::AbortedRead => ("aborted read", "aborted reads"),
         AnomalyKind::LostUpdate => ("lost update", "lost updates"),
         AnomalyKind::ChainOrder => ("chain out of order", "chains out of order"),

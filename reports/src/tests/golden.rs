@@ -285,8 +285,8 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
     ];
     let samples = samples.map(|name| std::fs::read_to_string(root.join("samples").join(name)));
     let samples: String = samples.into_iter().map(Result::unwrap).collect();
-    let guide = std::fs::read_to_string(root.join("../docs/guides/reading-a-report.md")).unwrap();
-    let reference = std::fs::read_to_string(root.join("../docs/reference/report.md")).unwrap();
+    let guide = std::fs::read_to_string(root.join("../docs/guides/failures.md")).unwrap();
+    let reference = std::fs::read_to_string(root.join("../docs/reference/results.md")).unwrap();
     let pages = guide + &reference;
     let blocks: Vec<&str> = pages.split("```text\n").skip(1).collect();
     assert!(blocks.len() > 5, "the guide lost its examples");

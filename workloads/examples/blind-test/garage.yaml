@@ -2,7 +2,7 @@
 # format", which guarantees that a read sees the writes that were acknowledged before it.
 #
 # This is the target as it was tested. It lacks `bootstrap_peers`, so nodes that all restart early do not
-# find each other again (docs/internals/search-notes.md).
+# find each other again (docs/internals/benchmarks.md).
 name: garage
 leaders: none
 run: garage -c {folder}/garage.toml server

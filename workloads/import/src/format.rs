@@ -102,7 +102,7 @@ fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryErr
         None => {
             let found =
                 format!("the JSON object {} without \"process\" and \"type\"", excerpt(start));
-            let help = "docs/reference/checker.md says which events are supported";
+            let help = "docs/reference/checkers.md says which events are supported";
             Err(HistoryError::unknown_format(found).with_help(help))
         }
     }

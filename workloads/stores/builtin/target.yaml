@@ -1,4 +1,4 @@
-# The built-in store. Its API is explained in docs/reference/http-api.md.
+# The built-in store. Its API is explained in node/http-api.md.
 name: store
 about: "the built-in store: one leader, one per shard, many or none; every safeguard can be switched off"
 set:

@@ -27,7 +27,7 @@ explore:
   guarantees:
     - except: { "disk-*": &stateless the nodes have no files, power-failure: *stateless, wipe: *stateless }
       skip:
-        crash-point: *stateless
+        crash-images: *stateless
         io-error: *stateless
         partial-partition: &alone the nodes do not talk to each other
         one-way-partition: *alone

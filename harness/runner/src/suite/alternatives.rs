@@ -61,11 +61,11 @@ impl Alternatives {
     /// pass this run, such as a canary's control settings.
     ///
     /// The copies are in the order that we should try them. First come the user's settings plus the
-    /// *protection*, meaning just the settings that differ between the safe target and the test as
+    /// *safeguard*, meaning just the settings that differ between the safe target and the test as
     /// written. Then come the complete safe settings.
     pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         let predictions = self.predictions_for(&run.name);
-        let with_protection =
+        let with_safeguard =
             predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));
         let wholly_safe = predictions
             .iter()
@@ -74,13 +74,13 @@ impl Alternatives {
         // Never try the same settings twice. The user's own have already failed.
         let mut tried = vec![nonempty_settings(&run.target)];
         let mut runs = Vec::new();
-        for target in with_protection.chain(wholly_safe) {
+        for target in with_safeguard.chain(wholly_safe) {
             let settings = nonempty_settings(&target);
             if tried.contains(&settings) {
                 continue;
             }
 
-            // The protection may conflict with another of the user's settings.
+            // The safeguard may conflict with another of the user's settings.
             let copy = with_target(run, target);
             let is_valid = validate(&copy.to_suite(&copy.name), kinds).is_empty();
             if !is_valid {

@@ -128,10 +128,7 @@ fn check_workload(name: &str, store: &str) -> Result<(), Diagnostic> {
         }
         other => format!("it needs {other}, which the driver for {store} does not offer"),
     };
-    Err(Diagnostic::new(
-        refusal(&why),
-        "docs/reference/database-urls.md lists each store's workloads",
-    ))
+    Err(Diagnostic::new(refusal(&why), "docs/reference/drivers.md lists each store's workloads"))
 }
 
 fn target(test: &Test) -> anyhow::Result<Json> {

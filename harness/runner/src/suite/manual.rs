@@ -1,12 +1,13 @@
-//! The sections of docs/reference/manual.md, which `splitbrain explain` prints.
+//! The glossary's sections on gates, checks and reports, which `splitbrain explain` prints.
 
 fn manual() -> &'static str {
-    include_str!("../../../../docs/reference/manual.md")
+    let page = include_str!("../../../../docs/reference/glossary.md");
+    page.split_once("\n## Gates, checks and reports\n").expect("the page has this heading").1
 }
 
 /// Returns each section's name and text, in page order.
 pub fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
-    manual().split("\n## ").skip(1).filter_map(|section| {
+    manual().split("\n### ").skip(1).filter_map(|section| {
         let (name, block) = section.split_once("\n\n```text\n")?;
         Some((name, block.strip_suffix("\n```\n")?))
     })
@@ -28,6 +29,6 @@ mod tests {
         let expected = Metric::ALL.map(Metric::name);
         let names: Vec<_> = sections().map(|(name, _)| name).collect();
         assert_eq!(names[..expected.len()], expected);
-        assert_eq!(names.len(), manual().matches("\n## ").count(), "a section cannot be read");
+        assert_eq!(names.len(), manual().matches("\n### ").count(), "a section cannot be read");
     }
 }

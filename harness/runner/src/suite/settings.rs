@@ -292,7 +292,7 @@ tests:
     }
 
     #[test]
-    fn a_failed_run_is_tried_with_the_protection_and_then_with_the_settings_of_the_suite() {
+    fn a_failed_run_is_tried_with_the_safeguard_and_then_with_the_settings_of_the_suite() {
         let text =
             SUITE.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
         let suite = parse("s.yaml", &text, &kinds()).unwrap();

@@ -41,7 +41,7 @@ use self::opening::STANDARD;
 use self::planner::Planner;
 use super::standard::check_skips;
 use super::standard::survey::Outcome;
-pub use crate::plans::catalog::CRASH_POINT;
+pub use crate::plans::catalog::CRASH_IMAGES;
 use crate::plans::catalog::Catalog;
 pub use crate::plans::random::NAME as RANDOM;
 use splitbrain_config::units::Time;
@@ -304,7 +304,7 @@ impl<'a> Explorer<'a> {
     /// Returns whether there is time for another recording and its images. If the budget cut a
     /// recording short, the search would be undecided.
     fn may_record(&self, campaign: &Campaign<'_>) -> bool {
-        let is_asked_for = self.planner.is_named(CRASH_POINT);
+        let is_asked_for = self.planner.is_named(CRASH_IMAGES);
         let is_first = !campaign.has_results() && campaign.running().next().is_none();
 
         let recordings = campaign.log.trials.iter().filter(|trial| is_recording(trial));

@@ -27,7 +27,7 @@ use crate::Refusal;
 use crate::campaign::Proposal;
 use crate::campaign::log::Log;
 use crate::plans::calibration::{Calibration, Failover};
-use crate::plans::catalog::{CRASH_POINT, Dimension, Part, size_name};
+use crate::plans::catalog::{CRASH_IMAGES, Dimension, Part, size_name};
 use crate::plans::space::Space;
 
 /// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
@@ -231,7 +231,7 @@ impl Planner {
             .filter(|_| earlier == 0)
             .or(self.selected_part(&size_name(variant.sizes[0])))?;
 
-        let mut shape = self.selected_part(CRASH_POINT)?.clone();
+        let mut shape = self.selected_part(CRASH_IMAGES)?.clone();
         let mut choices = vec![("large-values", json!(index == 1)), ("outages", json!(!is_brief))];
         if variant.base.target.runs_commands() {
             choices.extend([("duration", json!(variant.base.duration)), ("stop", json!("at-end"))]);
@@ -258,7 +258,7 @@ impl Planner {
     pub(super) fn has_live_plans(&self) -> bool {
         self.selected
             .get(&Dimension::Shape)
-            .is_none_or(|names| names.iter().any(|name| name != CRASH_POINT))
+            .is_none_or(|names| names.iter().any(|name| name != CRASH_IMAGES))
     }
 
     /// Returns whether the user asked for a shape by name.
@@ -278,7 +278,7 @@ impl Planner {
         let parts = self.selectable();
         let is_by_name = self.selected.contains_key(&Dimension::Shape);
         let mut shapes = self.selected_in(Dimension::Shape);
-        shapes.retain(|shape| (is_by_name || shape.weight() > 0) && shape.name != CRASH_POINT);
+        shapes.retain(|shape| (is_by_name || shape.weight() > 0) && shape.name != CRASH_IMAGES);
         shapes.sort_by(|a, b| self.time_per_weight(a).total_cmp(&self.time_per_weight(b)));
 
         let fits_budget = |Proposal { plan, .. }: &Proposal| {
@@ -339,7 +339,7 @@ impl Planner {
         others: &[&Part],
         calibration: Calibration,
     ) -> Option<Proposal> {
-        let kind = if fixed[0].name == CRASH_POINT { "recording" } else { "explored" };
+        let kind = if fixed[0].name == CRASH_IMAGES { "recording" } else { "explored" };
         let name = format!("{kind}-{:04}", self.next);
         let seed = self.seed.child(&name);
         let mut rng = seed.stream("explore");
@@ -436,7 +436,7 @@ impl Planner {
         for part in selected() {
             let fits = |shape: &Part| {
                 // One workload is enough for crash images.
-                (shape.name != CRASH_POINT || part.dimension != Dimension::Workload)
+                (shape.name != CRASH_IMAGES || part.dimension != Dimension::Workload)
                     && shape.combines_with(part)
                     && shape.dimensions().any(|dimension| dimension == part.dimension)
             };

@@ -203,7 +203,7 @@ fn a_slow_election_removes_no_part() {
     removed.retain(|part| matches!(part.obstacle, Some(splitbrain_record::Obstacle::Failover(_))));
     assert_eq!(removed, []);
 
-    let mut missing = BTreeSet::from(["figure-8", "diverged-log", "late-answers"]);
+    let mut missing = BTreeSet::from(["figure-8", "diverged-log", "late-responses"]);
     for _ in 0..200 {
         missing.remove(search.step().parts[0].as_str());
         if missing.is_empty() {

@@ -23,7 +23,7 @@ use crate::Refusal;
 use crate::subject::{Subject, Variant};
 
 /// The shape for plans that we record for crash images.
-pub const CRASH_POINT: &str = "crash-point";
+pub const CRASH_IMAGES: &str = "crash-images";
 
 /// The labels for the fault that brings about a plan's state, and for the plan's main fault.
 pub(crate) const CAUSE: &str = "cause";

@@ -19,7 +19,7 @@ use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::{Calibration, Cause};
-use super::catalog::{CRASH_POINT, MAIN_FAULT, Need, Part, StepTemplate, check_need};
+use super::catalog::{CRASH_IMAGES, MAIN_FAULT, Need, Part, StepTemplate, check_need};
 use super::chores::{self, Chore};
 use super::random;
 use super::template::{Draw, draw_list, read, value};
@@ -91,7 +91,7 @@ impl<'a> FaultContext<'a> {
         self.complete(&mut drawn)?;
 
         let description = &self.variant.description;
-        if parts[0].name == CRASH_POINT {
+        if parts[0].name == CRASH_IMAGES {
             self.check_images()?;
             let has_outages = value(draw, "outages")? && self.nodes > 1;
             // The user's writer may run only once. Its recoveries are recorded on crash images instead.

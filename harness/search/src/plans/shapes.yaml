@@ -25,7 +25,7 @@ parts:
       only: { state: [lagging-follower], fault: [crash], aftermath: [victim-leads] }
 
     # A run that we record, to cut crash images from it. Its faults are a random tour; see chores.rs.
-    - name: crash-point
+    - name: crash-images
       weight: 0
       only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size, 1-node] }
       choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], outages: [true], begins-old: [false], timeout: [1s], duration: [4m] }
@@ -225,7 +225,7 @@ parts:
     # The followers' responses take longer and longer to reach the leader. Then its own messages are lost, but the
     # old responses keep arriving after the others have elected a new leader. The delay also outlasts the intervals
     # at which stores repeat requests, because those seldom shrink with the election timeout.
-    - name: late-answers
+    - name: late-responses
       weight: 3
       reaches: stale-window
       needs: [failover-by-cut]

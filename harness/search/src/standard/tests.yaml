@@ -516,5 +516,5 @@ tests:
   # One short run is recorded, and the store then recovers from its crash images for this long, or for up
   # to three times as long while the other tests keep the machine busy.
   - name: crash-images
-    is: [crash-point]
+    is: [crash-images]
     images: 20s

@@ -11,7 +11,7 @@ use splitbrain_reports::text::ExploreReport;
 use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
 
 use crate::campaign::Campaign;
-use crate::explore::{CRASH_POINT, Explorer, Options};
+use crate::explore::{CRASH_IMAGES, Explorer, Options};
 use crate::standard::ImageTest;
 
 /// The time limit for the whole search. It only matters if the recording hangs.
@@ -36,7 +36,7 @@ pub(super) fn run(
 ) -> anyhow::Result<ImageResult> {
     let ImageTest { name, subject, time } = test;
     let options = Options {
-        shapes: vec![CRASH_POINT.to_string()],
+        shapes: vec![CRASH_IMAGES.to_string()],
         budget: BUDGET,
         first: true,
         time_for_images: time.map(Time::duration),

@@ -296,7 +296,7 @@ fn describe_findings(target: &Json, probed: Option<&Probed>) -> String {
     if probed.is_some_and(|probed| probed.is_data_empty) {
         add(
             "data",
-            "the store wrote no file in `{data}`, and disk faults reach no other directory. Pass `{data}` as its data directory, or start it there as docs/reference/file-layer.md explains",
+            "the store wrote no file in `{data}`, and disk faults reach no other directory. Pass `{data}` as its data directory, or start it there as docs/reference/disk-model.md explains",
         );
     }
 

@@ -174,7 +174,7 @@ const COMMANDS_EXAMPLE: &str = "
   workload: { commands: { in: DIRECTORY } }
   workload: { commands: { run: pytest tests } }
 
-Guide: docs/guides/your-workload.md
+Guide: docs/guides/applications.md
 ";
 
 /// Lists what a workload does and needs, and shows its parameters as they would appear in a suite.
@@ -217,14 +217,14 @@ fn anomaly(kind: AnomalyKind) -> Topic {
     Topic { aliases, ..Topic::new("anomaly", kind, kind.meaning(), details) }
 }
 
-/// Returns an anomaly's text in docs/reference/anomalies.md. A heading can name several anomalies.
+/// Returns an anomaly's text in docs/reference/glossary.md. A heading can name several anomalies.
 fn anomaly_section(kind: AnomalyKind) -> &'static str {
-    let sections = include_str!("../../../../docs/reference/anomalies.md").split("\n### ").skip(1);
+    let sections = include_str!("../../../../docs/reference/glossary.md").split("\n### ").skip(1);
     let mut blocks = sections.filter_map(|section| section.split_once("\n\n```text\n"));
     let (_, block) = blocks
         .find(|(heading, _)| heading.contains(&format!("`{kind}`")))
         .expect("a test checks that every anomaly has a section");
-    block.trim_end_matches(['\n', '`'])
+    block.split_once("\n```").expect("the block is closed").0
 }
 
 fn level((level, meaning): (String, &str)) -> Topic {

@@ -170,6 +170,6 @@ fn allowed_anomalies(switch: &Switch) -> String {
 fn explain_bug(Bug { name, place, .. }: &Bug) -> String {
     format!(
         "\nCode: node/src/{place}\n\n  target: {{ store: {{ bug: {name} }} }}\n\n\
-         Which test catches it: docs/internals/seeded-bugs.md\n"
+         Which test catches it: node/README.md\n"
     )
 }

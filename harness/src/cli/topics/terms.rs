@@ -69,7 +69,7 @@ fn list_entries() -> Vec<(String, String)> {
 }
 
 /// Alternative spellings from reports and the literature, each with its canonical name.
-const SPELLINGS: [(&str, &str); 15] = [
+const SPELLINGS: [(&str, &str); 13] = [
     ("cas", "compare-and-set"),
     ("healed", "heal"),
     ("mismatches", "mismatch"),
@@ -82,8 +82,6 @@ const SPELLINGS: [(&str, &str); 15] = [
     ("downtime", "outage"),
     ("level-of-consistency", "consistency-level"),
     ("nemesis", "fault"),
-    ("power-failure", "power-failure"),
-    ("guarantee", "guarantee"),
     ("protection", "safeguard"),
 ];
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use splitbrain_history::operation::stream::{Event, Message, Watched};
 use splitbrain_history::operation::{
-    ClientId, InvalidAnswer, Key, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Token,
+    ClientId, InvalidResponse, Key, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Token,
     Transaction, Value, lock, queue,
 };
 use splitbrain_results::secret;
@@ -57,7 +57,7 @@ fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::E
 /// response.
 pub(crate) fn malformed(text: &str) -> Outcome {
     let text: String = secret::masked(text).trim().chars().take(200).map(printable).collect();
-    Outcome::invalid(InvalidAnswer::Form, if text.is_empty() { "an empty body" } else { &text })
+    Outcome::invalid(InvalidResponse::Form, if text.is_empty() { "an empty body" } else { &text })
 }
 
 fn printable(c: char) -> String {
@@ -92,7 +92,7 @@ impl Answer {
         match self.reply(op) {
             Ok(reply) => Outcome::Ok(reply),
             Err(Invalid::Value(value)) => {
-                Outcome::invalid(InvalidAnswer::Value, &secret::masked(&value.to_string()))
+                Outcome::invalid(InvalidResponse::Value, &secret::masked(&value.to_string()))
             }
             Err(Invalid::Form) => malformed(text),
         }
@@ -293,7 +293,7 @@ mod tests {
         assert_eq!(outcome(&op, json!({ "value": null })), read(None));
         assert_eq!(outcome(&op, json!({ "value": 7.0 })), read(Some(7)));
         for value in [json!("seven"), json!(7.5), json!(true), json!([7]), json!(u64::MAX)] {
-            let phantom = Outcome::invalid(InvalidAnswer::Value, &value.to_string());
+            let phantom = Outcome::invalid(InvalidResponse::Value, &value.to_string());
             assert_eq!(outcome(&op, json!({ "value": value })), phantom);
         }
         assert_eq!(outcome(&op, json!({})), unexpected());

@@ -137,7 +137,7 @@ fn is_unconfirmed(settings: &EventualSettings, prediction: &Prediction) -> bool 
 
 #[test]
 #[ignore = "long"]
-fn the_predicted_anomalies_of_every_profile_and_protection_occur() {
+fn the_predicted_anomalies_of_every_profile_and_safeguard_occur() {
     let profiles = Model::profiles().filter(|(.., model)| matches!(model, Model::Eventual(_)));
     let profiles = profiles.map(|(name, ..)| (name.to_string(), None));
     let switches = [

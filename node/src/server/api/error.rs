@@ -195,6 +195,6 @@ pub(super) async fn no_such_page() -> ApiError {
 }
 
 pub(super) async fn no_such_method() -> ApiError {
-    let message = "this path does not support this method; help: see docs/reference/http-api.md";
+    let message = "this path does not support this method; help: see node/http-api.md";
     ApiError::definite(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", message)
 }

@@ -1,4 +1,4 @@
-//! The HTTP API, described in `docs/reference/http-api.md`.
+//! The HTTP API, described in `node/http-api.md`.
 //!
 //! Each handler parses and validates a request, passes it to the replica, and waits for the outcome
 //! or a timeout. Every error says whether it is definite, that is, whether the request is sure to

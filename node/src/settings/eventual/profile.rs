@@ -1,4 +1,4 @@
-//! The profiles for `leaders=many` and `leaders=none`. `docs/internals/eventual-store.md` says how
+//! The profiles for `leaders=many` and `leaders=none`. `node/README.md` says how
 //! each one differs from the store that it imitates.
 
 use std::time::Duration;

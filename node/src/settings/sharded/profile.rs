@@ -1,4 +1,4 @@
-//! The profiles with shards. `docs/internals/sharded-store.md` compares them.
+//! The profiles with shards. `node/README.md` compares them.
 
 use super::{Partitioning, ShardedSettings};
 use crate::settings::profile::raft;

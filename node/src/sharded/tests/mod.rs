@@ -20,7 +20,7 @@ const SUBSETS: &str = "sharded shards=3 replicas-per-shard=3";
 const RANGES_ON_SUBSETS: &str = "leased-ranges replicas-per-shard=3 splits=a4,l2,r2,s/0000000040";
 
 #[test]
-fn with_all_protections_no_key_has_two_owners_and_the_checkers_find_nothing() {
+fn with_all_safeguards_no_key_has_two_owners_and_the_checkers_find_nothing() {
     let (mut moves, mut successes, mut failures) = (0, 0, Vec::new());
     let runs = cases(180);
     for seed in 0..runs {
@@ -41,7 +41,7 @@ fn with_all_protections_no_key_has_two_owners_and_the_checkers_find_nothing() {
 }
 
 #[test]
-fn every_protection_that_is_off_causes_its_predicted_anomaly() {
+fn every_safeguard_that_is_off_causes_its_predicted_anomaly() {
     use AnomalyKind::{LostWrite, WrongTotal};
     for (switch, load, faults, predicted, kind) in [
         ("ownership-check=router", Load::Set, Cause::Concurrency, Anomaly::LostWrite, LostWrite),

@@ -1,4 +1,4 @@
-//! Tests for the protocol. `docs/internals/store.md` says what each kind of test shows.
+//! Tests for the protocol. `node/internals.md` says what each kind of test shows.
 //!
 //! They all import this module with a glob.
 

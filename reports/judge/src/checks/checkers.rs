@@ -58,6 +58,6 @@ pub(crate) fn checks(
     }
 
     // List invalid responses first, since they are why the other checkers have nothing to check.
-    checks.sort_by_key(|check| check.name != CheckName::Checker("answers".to_string()));
+    checks.sort_by_key(|check| check.name != CheckName::Checker("responses".to_string()));
     checks
 }

@@ -279,7 +279,7 @@ pub(crate) fn answered(operation: &Operation, element: Option<Value>) -> String 
             }
         }
         Outcome::Fail(reason) => format!("failed: {}", reason.code()),
-        Outcome::Info(reason) => match reason.as_invalid_answer() {
+        Outcome::Info(reason) => match reason.as_invalid_response() {
             Some((_, text)) => shortened(text, ANSWER),
             None => format!("unknown: {}", reason.code()),
         },

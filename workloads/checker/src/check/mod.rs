@@ -7,11 +7,11 @@
 //! `lost-write` and `agreement`. If one fails, the history fails. If none fails but one is
 //! undecided, so is the history.
 
-pub(crate) mod answers;
 mod assessment;
 mod calls;
 pub(crate) mod level;
 mod models;
+pub(crate) mod responses;
 pub mod summary;
 pub mod table;
 mod truncated;
@@ -142,7 +142,7 @@ fn check_operations(history: &History, options: Options<'_>) -> Result<Assessmen
         let check = |history: &History| (checker.check)(history, budget);
         judgements.push(guarded(checker.name, history, prefix.as_ref(), check));
     }
-    judgements.extend(answers::check(history));
+    judgements.extend(responses::check(history));
     if let Some(why) = &history.header.no_pass_reason {
         judgements.insert(0, Judgement::unknown(CAVEAT, why));
     }

@@ -5,7 +5,7 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Kind};
 
 use crate::check::table::{self, Checker};
-use crate::check::{answers, level};
+use crate::check::{level, responses};
 use crate::final_state::eventual;
 use crate::recheck;
 use crate::search::Budget;
@@ -125,7 +125,7 @@ fn why_not_minimal(
         {
             "it compares only the nodes' responses"
         }
-        _ if judgement.checker == answers::NAME => {
+        _ if judgement.checker == responses::NAME => {
             "the response is wrong in any order of the operations"
         }
         (Kind::Counter, AnomalyKind::Phantom) => {

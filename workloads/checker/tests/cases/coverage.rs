@@ -1,4 +1,4 @@
-//! Checks that every anomaly has a case with expected output, and a row in docs/reference/anomalies.md.
+//! Checks that every anomaly has a case with expected output, and a row in docs/reference/glossary.md.
 
 use std::collections::BTreeSet;
 
@@ -131,13 +131,13 @@ fn every_anomaly_of_every_checker_has_a_case() {
 
 #[test]
 fn the_documentation_explains_every_anomaly() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/anomalies.md");
-    let page = std::fs::read_to_string(path).expect("docs/reference/anomalies.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/glossary.md");
+    let page = std::fs::read_to_string(path).expect("docs/reference/glossary.md");
     for kind in AnomalyKind::ALL {
         let row = format!("| `{kind}` |");
         assert!(
             page.contains(&row),
-            "docs/reference/anomalies.md: expected a row that begins {row}"
+            "docs/reference/glossary.md: expected a row that begins {row}"
         );
     }
 }

@@ -625,33 +625,33 @@ pub enum Outcome {
 
 /// What's wrong with a response that reported success but isn't a valid [`Reply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InvalidAnswer {
+pub enum InvalidResponse {
     /// The response contains a value that is not an integer. Clients write only integers.
     Value,
     /// The response cannot be parsed, or a required field is missing or has the wrong type.
     Form,
 }
 
-impl InvalidAnswer {
+impl InvalidResponse {
     fn name(self) -> &'static str {
         match self {
-            InvalidAnswer::Value => "phantom-value",
-            InvalidAnswer::Form => "malformed-answer",
+            InvalidResponse::Value => "phantom-value",
+            InvalidResponse::Form => "malformed-response",
         }
     }
 }
 
 impl Outcome {
-    /// Returns the outcome for an invalid response; see [`Reason::invalid_answer`].
-    pub fn invalid(kind: InvalidAnswer, text: &str) -> Outcome {
-        Outcome::Info(Reason::invalid_answer(kind, text))
+    /// Returns the outcome for an invalid response; see [`Reason::invalid_response`].
+    pub fn invalid(kind: InvalidResponse, text: &str) -> Outcome {
+        Outcome::Info(Reason::invalid_response(kind, text))
     }
 
     /// The inverse of [`Outcome::invalid`]. Returns `None` for all other outcomes.
     #[inline]
-    pub fn as_invalid(&self) -> Option<(InvalidAnswer, &str)> {
+    pub fn as_invalid(&self) -> Option<(InvalidResponse, &str)> {
         match self {
-            Outcome::Info(reason) => reason.as_invalid_answer(),
+            Outcome::Info(reason) => reason.as_invalid_response(),
             Outcome::Ok(_) | Outcome::Fail(_) => None,
         }
     }
@@ -723,15 +723,15 @@ impl Reason {
     /// name, a colon, and the response's first 200 characters.
     ///
     /// The outcome is [`Outcome::Info`], because we don't know the operation's effect. The
-    /// `answers` checker reports the response itself as an anomaly.
-    pub fn invalid_answer(kind: InvalidAnswer, text: &str) -> Self {
+    /// `responses` checker reports the response itself as an anomaly.
+    pub fn invalid_response(kind: InvalidResponse, text: &str) -> Self {
         Self::new(format!("{}: {text:.200}", kind.name()))
     }
 
-    /// The inverse of [`Reason::invalid_answer`]. Returns `None` for all other reasons.
-    pub fn as_invalid_answer(&self) -> Option<(InvalidAnswer, &str)> {
+    /// The inverse of [`Reason::invalid_response`]. Returns `None` for all other reasons.
+    pub fn as_invalid_response(&self) -> Option<(InvalidResponse, &str)> {
         let (name, text) = self.0.split_once(": ")?;
-        let mut kinds = [InvalidAnswer::Value, InvalidAnswer::Form].into_iter();
+        let mut kinds = [InvalidResponse::Value, InvalidResponse::Form].into_iter();
         Some((kinds.find(|kind| kind.name() == name)?, text))
     }
 
@@ -744,7 +744,7 @@ impl Reason {
     /// counted. For example, `status-500: request 7f3 failed` becomes `status-500: request # failed`.
     pub fn generalized(&self) -> Reason {
         let Some((code, message)) = self.0.split_once(": ") else { return self.clone() };
-        if self.as_invalid_answer().is_some() {
+        if self.as_invalid_response().is_some() {
             return Reason::new(code);
         }
 

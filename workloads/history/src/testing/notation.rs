@@ -2,7 +2,7 @@
 
 use crate::operation::stream::{Event, Message, Watched};
 use crate::operation::{
-    ClientId, Condition, Consistency, InvalidAnswer, Key, Op, Outcome, Reason, Reply, RequestKey,
+    ClientId, Condition, Consistency, InvalidResponse, Key, Op, Outcome, Reason, Reply, RequestKey,
     Siblings, Step, StepReply, Token, Transaction, Value,
 };
 use crate::{Header, History, Micros, Operation, OperationId, Operations, Origin, Timestamp};
@@ -115,8 +115,10 @@ fn operation(line: &str) -> Operation {
             ("fail", "") => outcome = Some(Outcome::Fail(Reason::new("no-leader"))),
             ("mismatch", "") => outcome = Some(Outcome::Fail(Reason::new(Reason::MISMATCH))),
             ("no-replica", "") => outcome = Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA))),
-            ("malformed", "") => outcome = Some(Outcome::invalid(InvalidAnswer::Form, "\"x\"")),
-            ("non-integer", "") => outcome = Some(Outcome::invalid(InvalidAnswer::Value, "\"x\"")),
+            ("malformed", "") => outcome = Some(Outcome::invalid(InvalidResponse::Form, "\"x\"")),
+            ("non-integer", "") => {
+                outcome = Some(Outcome::invalid(InvalidResponse::Value, "\"x\""))
+            }
             _ => request.push(*token),
         }
     }

@@ -81,7 +81,7 @@ anomalies! {
     FlipFlop "flip-flop" "reads alternate between two values, although each was written only once";
     FutureRead "future-read" "a read returned a value before its write began";
     Phantom "phantom" "a client was given a value that no client ever wrote";
-    MalformedAnswer "malformed-answer"
+    MalformedResponse "malformed-response"
         "the store reported success, but its response cannot be parsed or lacks a field";
     AbortedRead "aborted-read" "a read returned a value whose write had definitely failed";
     LostUpdate "lost-update" "two updates started from the same value, so one of them is lost";

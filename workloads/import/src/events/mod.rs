@@ -172,7 +172,7 @@ fn no_history(position: Position, notation: Notation, form: &Edn<'_>) -> History
         Notation::Json => r#"{"process": 0, "type": "invoke", "f": "read", "value": null}"#,
     };
     let what = format!("not a history: expected an event such as {event}, got {}", shortened(form));
-    position.malformed(what).with_help("docs/reference/checker.md says which events are supported")
+    position.malformed(what).with_help("docs/reference/checkers.md says which events are supported")
 }
 
 fn no_event(position: Position, form: &Edn<'_>) -> HistoryError {

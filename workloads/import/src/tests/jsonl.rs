@@ -123,10 +123,10 @@ fn other_files_and_misspelled_fields_get_specific_errors() {
     ];
     insta::assert_snapshot!(errors.join("\n"), @r##"
     line 1, column 2: not a history: expected an event such as {"process": 0, "type": "invoke", "f": "read", "value": null}, got {"name" "a"}
-      = help: docs/reference/checker.md says which events are supported
+      = help: docs/reference/checkers.md says which events are supported
     line 1, column 1: not a history: expected a header such as {"history":1,"workload":"register","nodes":3}, a line of jepsen.util, or EDN, got "# the plan of a run"
     line 1, column 1: not a history: expected an event such as {:process 0, :type :invoke, :f :read, :value nil}, got {:name 1}
-      = help: docs/reference/checker.md says which events are supported
+      = help: docs/reference/checkers.md says which events are supported
     line 2, column 50: unknown field `kee`, expected `key` or `consistency`
     line 2, column 56: missing field `key`
     "##);

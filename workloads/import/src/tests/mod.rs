@@ -346,7 +346,7 @@ fn inconsistent_events_are_reported_with_line_and_column() {
     line 1, column 1: expected a number or a name as :process, got [1]
     the history is empty: expected at least one event
     line 1, column 2: not a history: expected an event such as {:process 0, :type :invoke, :f :read, :value nil}, got 1
-      = help: docs/reference/checker.md says which events are supported
+      = help: docs/reference/checkers.md says which events are supported
     line 1, column 2: expected a :txn of steps such as [[:read :x nil] [:write :y 1]], got :txn [:rd 1 2]
     "#);
 }

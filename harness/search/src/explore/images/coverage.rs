@@ -7,11 +7,11 @@ use splitbrain_record::{Examination, ImageCoverage, RunResult};
 
 use crate::campaign::log::Log;
 use crate::campaign::trial::Trial;
-use crate::plans::catalog::CRASH_POINT;
+use crate::plans::catalog::CRASH_IMAGES;
 
 /// Returns whether a run was recorded from its first start.
 pub(crate) fn is_recording(trial: &Trial) -> bool {
-    trial.has_part(CRASH_POINT)
+    trial.has_part(CRASH_IMAGES)
 }
 
 /// Returns whether a run started only the crashed node.

@@ -1,6 +1,6 @@
 # Two crashes during the first start after which a member never serves. Both tests fail.
 # See README.md.
-suite: etcd-crash-points
+suite: etcd-first-start
 target: { etcd: { nodes: 1 } }
 defaults: { clients: 3, rate: 100, duration: 2s }
 tests:

@@ -1,6 +1,6 @@
 # The power fails while a write is appended to the log: the file has grown, but a sector is missing. Redis
-# then refuses to start, so this test fails. `splitbrain explore --crash-points` found it.
-suite: redis-crash-points
+# then refuses to start, so this test fails. `splitbrain explore --crash-images` found it.
+suite: redis-torn-log
 target: { redis: { nodes: 1, appendonly: "yes", sync: always } }
 defaults: { clients: 3, rate: 100, duration: 3s }
 tests:

@@ -10,14 +10,14 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_history::operation::{InvalidAnswer, OpKind};
+use splitbrain_history::operation::{InvalidResponse, OpKind};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation};
 
 use crate::support::explanation;
 use crate::support::findings::{Findings, Rank};
 
-pub(crate) const NAME: &str = "answers";
+pub(crate) const NAME: &str = "responses";
 
 /// Judges a history's invalid responses, or returns `None` if it has none. A single invalid
 /// response proves a violation, so the history need not be complete.
@@ -37,10 +37,10 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
     for operation in operations() {
         let kind = match operation.outcome.as_invalid() {
             // The value is not an integer, and clients only write integers.
-            Some((InvalidAnswer::Value, _)) => AnomalyKind::Phantom,
+            Some((InvalidResponse::Value, _)) => AnomalyKind::Phantom,
             // We couldn't parse this response, but could parse others for the same operation kind.
-            Some((InvalidAnswer::Form, _)) if understood.contains(&operation.op.kind()) => {
-                AnomalyKind::MalformedAnswer
+            Some((InvalidResponse::Form, _)) if understood.contains(&operation.op.kind()) => {
+                AnomalyKind::MalformedResponse
             }
             _ => continue,
         };
@@ -51,7 +51,7 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
     let undecided = format!(
         "no response to `{}` was understood, such as {}; check the target or the driver",
         first.op.kind(),
-        raw_answer(first)
+        raw_response(first)
     );
     Some(findings.judge(NAME, Verdict::Unknown, undecided, |candidate| {
         let operation = history.operation(candidate.culprit);
@@ -59,8 +59,8 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
     }))
 }
 
-fn raw_answer(operation: &Operation) -> &str {
-    operation.outcome.as_invalid().expect("only invalid answers are reported").1
+fn raw_response(operation: &Operation) -> &str {
+    operation.outcome.as_invalid().expect("only invalid responses are reported").1
 }
 
 fn explain(operation: &Operation, kind: AnomalyKind) -> String {
@@ -74,7 +74,7 @@ fn explain(operation: &Operation, kind: AnomalyKind) -> String {
     let mut sentence = format!(
         "{node} responded to `{}` at {at} with {problem} {}.",
         operation.op,
-        raw_answer(operation)
+        raw_response(operation)
     );
     if kind == AnomalyKind::Phantom {
         sentence.push_str(" Clients write only integers.");
