@@ -3,8 +3,7 @@
 # Every canary turns one safeguard off. Its control has the same plan with the safeguard on, and
 # must pass. The faults wait for conditions, such as another leader, so that the result does not
 # depend on luck. The expected anomalies were predicted in advance (node/src/settings/predict.rs;
-# `splitbrain node --describe` prints them). node/README.md compares the predictions with a
-# run.
+# `splitbrain node --describe` prints them).
 suite: safeguards
 target:
   store: { nodes: 3, profile: raft }

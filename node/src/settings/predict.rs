@@ -6,8 +6,7 @@
 //! them.
 //!
 //! An empty prediction is a guarantee. The simulation checks these guarantees and searches for the
-//! predicted anomalies. `workloads/suites/safeguards.yaml` does the same with real processes, and
-//! `node/README.md` compares the two.
+//! predicted anomalies. `workloads/suites/safeguards.yaml` does the same with real processes.
 
 use serde::Serialize;
 
@@ -385,8 +384,7 @@ mod tests {
             } else if line.starts_with("control") {
                 let mut predicted = suite_anomalies(&target);
                 if target.contains("weak-reads") {
-                    // Caused by clients that omit their session token, not by a node setting
-                    // (node/README.md).
+                    // Caused by clients that omit their session token, not by a node setting.
                     predicted.extend([("read-your-writes", true), ("stale-read", false)]);
                 }
                 if target.contains("without-peers") {
