@@ -37,6 +37,10 @@ const FILE: &str = "file://";
 /// The path characters that may be special in a command line or a configuration file.
 const SPECIAL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
+/// Everything but the unreserved characters of RFC 3986, section 2.3, which a store need not decode.
+const ESCAPED_IN_URL: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 /// A placeholder, and the text around it.
 pub(super) struct Placeholder<'t> {
     pub(super) before: &'t str,
@@ -211,7 +215,7 @@ pub(super) fn text(template: &str, values: Values<'_>) -> String {
 pub(super) fn url(template: &str, values: Values<'_>, raw: &str) -> String {
     replace(template, |placeholder| match plain(&placeholder.value(values)) {
         value if placeholder.name == raw => value,
-        value => utf8_percent_encode(&value, NON_ALPHANUMERIC).to_string(),
+        value => utf8_percent_encode(&value, ESCAPED_IN_URL).to_string(),
     })
 }
 
@@ -253,6 +257,7 @@ mod tests {
         assert_eq!(names(r#"{"k": {value}} {} {key:base64} {A} { key }"#), ["value", "key"]);
         assert_eq!(text(r#"{"{key}": {value}}"#, &values), r#"{"s/1": 7}"#);
         assert_eq!(url("/kv/{key}?v={value}", &values, "value"), "/kv/s%2F1?v=7");
+        assert_eq!(url("/kv/{key}", &|_| Some("r0-1".into()), "value"), "/kv/r0-1");
     }
 
     #[test]
