@@ -112,7 +112,7 @@ fn a_usual_refusal_does_not_excuse_an_unreadable_key() {
     with_a_follower_that_hides_a_key()
         .flaw("throttles")
         .flaw("hides-with=slow-down")
-        .ends(FAIL, &["at n2: slow-down"]);
+        .ends(FAIL, &["the last attempt at n2 was `read", "`: slow-down"]);
 }
 
 #[test]

@@ -287,7 +287,7 @@ fn a_store_that_no_longer_serves_is_quoted() {
         .flaw("dead-after-restart=the quorum\nis gone")
         .target("timeouts: { settle: 2s }")
         .run("faults: [{ kill: { node: n1, at: 1s, for: 100ms } }]")
-        .ends(FAIL, &["at n1: status-503: the quorum is gone"]);
+        .ends(FAIL, &["the last attempt at n1 was `write", "`: status-503: the quorum is gone"]);
 }
 
 #[test]
@@ -347,7 +347,7 @@ fn a_store_that_is_read_only_after_a_restart_fails() {
         let toy = Toy::new().flaw("read-only-after-restart");
         toy.run("faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }]")
     };
-    killed().run("liveness: 1s").ends(FAIL, &["serving BROKEN", "at n1: read-only"]);
+    killed().run("liveness: 1s").ends(FAIL, &["serving BROKEN", "`: read-only"]);
     killed().target("final-write: false").ends(PASS, &["serving not applicable"]);
 }
 

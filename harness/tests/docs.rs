@@ -221,7 +221,11 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         }
 
         let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
-        let only = arguments.get_one::<String>("only").map(String::as_str);
+        // The standard tests are not in the file either, so we only check the settings for them.
+        let only = match arguments.get_flag("standard") {
+            true => None,
+            false => arguments.get_one::<String>("only").map(String::as_str),
+        };
         let parse = || suite::parse(name, &text, &kinds).unwrap_or_else(|error| panic!("{error}"));
         let suite = parsed.entry(name.to_string()).or_insert_with(parse).clone();
         let (suite, _) = settings::apply(suite, &set, &kinds).unwrap();
@@ -300,7 +304,8 @@ fn resembles(text: &str, screen: &str) -> anyhow::Result<()> {
     let headlines = |text: &str| {
         let headline = |line: &str| {
             let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
-            let words: Vec<_> = words.take(2).collect();
+            // Timing decides which test catches a bug, so we ignore a failed test's name.
+            let words: Vec<_> = words.take(if line.starts_with("FAIL") { 1 } else { 2 }).collect();
             MARKS.contains(words.first()?).then(|| words.join(" "))
         };
         text.lines().filter_map(headline).collect::<BTreeSet<_>>()

@@ -33,7 +33,7 @@ fn a_system_call_can_be_delayed() {
 fn a_trigger_that_never_fires_makes_the_run_undecided() {
     needs!(Seccomp);
     with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
-        .ends(UNDECIDED, &["on file-write `other`, but saw 0 matching events"]);
+        .ends(UNDECIDED, &["(on file-write `other`), but saw 0 matching events"]);
 }
 
 #[test]
@@ -141,5 +141,6 @@ fn steps_follow_one_another_and_go_on_after_a_wait_that_reaches_its_limit() {
     let toy = Toy::new().flaw("data-directory").workload("set");
     let toy = toy.run("duration: 60s").run("stop: after-faults").run(steps);
 
-    toy.ends(UNDECIDED, &["fault 1 (kill) never began", "4 of 5 faults took effect"]);
+    // The first step misses, so it is tried three more times.
+    toy.ends(UNDECIDED, &["fault 1 (kill) never began", "4 of 8 faults took effect"]);
 }

@@ -47,9 +47,10 @@ impl OneCommandAction {
     /// Stops a command. Short commands may exit first, so this can take several attempts.
     async fn catch(&self, ctx: &FaultContext<'_>) -> Option<CommandProcess> {
         let deadline = Instant::now() + MAX_WAIT;
+        let mut choice = usize::from(self.choice);
         while Instant::now() < deadline {
             let running = ctx.running_commands();
-            let Some(command) = running.get(usize::from(self.choice) % running.len().max(1)) else {
+            let Some(command) = running.get(choice % running.len().max(1)) else {
                 sleep(SIGNAL_DELAY).await;
                 continue;
             };
@@ -60,6 +61,9 @@ impl OneCommandAction {
                 return Some(command.clone());
             }
             ctx.signal_command(command, Signal::SIGCONT);
+
+            // On a busy machine, the oldest command may always exit before our signal arrives.
+            choice += 1;
         }
         None
     }
