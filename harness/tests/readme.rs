@@ -43,6 +43,8 @@ fn root() -> &'static Path {
 /// Returns the commands in the README's shell blocks and tables.
 fn commands() -> Vec<String> {
     let readme = fs::read_to_string(root().join("README.md")).unwrap().replace("\\\n", "");
+    // A quoted argument continues on an indented line, without a backslash.
+    let readme = readme.replace("\n         ", " ");
     let mut commands = Vec::new();
 
     for line in readme.lines() {
