@@ -347,7 +347,9 @@ fn a_store_that_is_read_only_after_a_restart_fails() {
         let toy = Toy::new().flaw("read-only-after-restart");
         toy.run("faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }]")
     };
-    killed().run("liveness: 1s").ends(FAIL, &["serving BROKEN", "`: read-only"]);
+    killed()
+        .run("liveness: 1s")
+        .ends(FAIL, &["serving BROKEN", "the last attempt at n1 was `write", "`: read-only"]);
     killed().target("final-write: false").ends(PASS, &["serving not applicable"]);
 }
 

@@ -221,11 +221,9 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         }
 
         let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
-        // The standard tests are not in the file either, so we only check the settings for them.
-        let only = match arguments.get_flag("standard") {
-            true => None,
-            false => arguments.get_one::<String>("only").map(String::as_str),
-        };
+        // With `--standard`, `--only` names a test that is not in the file.
+        let only = arguments.get_one::<String>("only").map(String::as_str);
+        let only = if arguments.get_flag("standard") { None } else { only };
         let parse = || suite::parse(name, &text, &kinds).unwrap_or_else(|error| panic!("{error}"));
         let suite = parsed.entry(name.to_string()).or_insert_with(parse).clone();
         let (suite, _) = settings::apply(suite, &set, &kinds).unwrap();

@@ -37,7 +37,7 @@ const FILE: &str = "file://";
 /// The path characters that may be special in a command line or a configuration file.
 const SPECIAL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
-/// Everything but the unreserved characters of RFC 3986, section 2.3, which a store need not decode.
+/// All but the unreserved characters (RFC 3986, section 2.3), because some stores decode nothing.
 const ESCAPED_IN_URL: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
