@@ -4,51 +4,76 @@
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 chmod 755 "$out" # Servers and unprivileged users read and write here as their own users.
-# Every process of this job inherits it, so that the job can tell its own from those of other users.
+# A step runs in a shell of its own, where only exported variables and functions exist.
 export SPLITBRAIN_CI_JOB=$out
 # While this is set, a test fails if the machine lacks something that isn't listed (harness/tests/machine.rs).
 export SPLITBRAIN_MAY_SKIP=${SPLITBRAIN_MAY_SKIP:-}
 may_skip=" $SPLITBRAIN_MAY_SKIP "
+
+# The tests start many small stores in Python. A version manager's wrapper on PATH takes longer to start than
+# they do.
+mkdir "$out/bin"
+PATH=$out/bin:$PATH
+[ ! -x /usr/bin/python3 ] || ln -s /usr/bin/python3 "$out/bin/python3"
 
 summary=()
 failures=()
 failed=0
 skipped=0
 declare -A background=()
+# If set, no step runs beyond this value of SECONDS.
+deadline=
 
-step() { # name, command...
-  local name=$1 began=$SECONDS
-  shift
-  printf '\n== %s: %s\n' "$name" "$*"
-  if "$@" 2>&1 | tee "$out/$name.log"; then
-    summary+=("ok       $name ($((SECONDS - began)) s)")
-  else
-    summary+=("FAILED   $name (exit $?, $((SECONDS - began)) s)")
-    failures+=("$name")
-    failed=$((failed + 1))
+# Sets `supervisor` to the command that runs a step. A limit is written as 90s or 10m.
+prepare_supervisor() { # limit, name
+  local seconds=${1%[sm]}
+  [[ $1 != *m ]] || seconds=$((seconds * 60))
+  if [ -n "$deadline" ] && ((SECONDS + seconds > deadline)); then
+    seconds=$((deadline > SECONDS ? deadline - SECONDS : 0))
   fi
+  supervisor=(python3 "$(dirname "${BASH_SOURCE[0]}")/supervise.py" --name "$2" --seconds "$seconds" --log "$out/$2.log" --)
 }
 
-# Starts a step in the background, in a session of its own. `collect` waits for it.
-start() { # name, command...
-  setsid "${@:2}" >"$out/$1.output" 2>&1 &
-  background[$1]=$!
+record() { # name, exit code, note
+  if [ "$2" = 0 ]; then
+    summary+=("ok       $1 ($3)")
+  else
+    summary+=("FAILED   $1 ($3)")
+    failures+=("$1")
+    failed=$((failed + 1))
+  fi
+  return "$2"
+}
+
+# Runs a step whose failure the caller handles. It does not appear in the summary.
+attempt() { # limit, name, command...
+  prepare_supervisor "$1" "$2"
+  "${supervisor[@]}" "${@:3}"
+}
+
+step() { # limit, name, command...
+  local began=$SECONDS
+  attempt "$@"
+  record "$2" $? "$((SECONDS - began)) s"
+}
+
+# Starts a step in the background. `collect` waits for it.
+start() { # limit, name, command...
+  prepare_supervisor "$1" "$2"
+  printf '\n== %s: started in the background\n' "$2"
+  "${supervisor[@]}" "${@:3}" >"$out/$2.output" 2>&1 &
+  background[$2]=$!
 }
 
 collect() { # name
-  wait "${background[$1]}"
-  local code=$?
-  unset "background[$1]"
-  # shellcheck disable=SC2016 # The inner shell expands this.
-  step "$1" sh -c 'cat "$1"; exit "$2"' - "$out/$1.output" "$code"
+  local pid=${background[$1]}
+  tail --lines=+1 --follow --sleep-interval=0.2 --pid="$pid" "$out/$1.output"
+  wait "$pid"
+  record "$1" $? "in the background"
 }
 
-# A signal from the terminal does not reach another session.
-stop_background() {
-  local pid
-  for pid in "${background[@]}"; do kill -- "-$pid"; done
-}
-trap 'stop_background; exit 130' INT TERM
+# Each supervisor ends its step when this shell exits.
+trap 'exit 130' INT
 
 skip() { # name of what is missing, reason
   printf '\n== %s: SKIPPED, %s\n' "$1" "$2"
@@ -61,41 +86,11 @@ skip() { # name of what is missing, reason
   fi
 }
 
-# Runs suites of real stores as one step.
-suites_step() { # name, suites at a time, suites...
-  [ $# -gt 2 ] || return 0
-  step "$1" env JOBS="$2" scripts/dev/try-stores.sh "$out/stores" "${@:3}"
-  mapfile -t -O "${#summary[@]}" summary < <(grep -E '^(ok|FAILED) +suite ' "$out/$1.log")
-}
-
-# Succeeds if a program is on PATH, or could be put there from conda-forge.
-provide() { # program, package
-  command -v "$1" >/dev/null && return
-  micromamba create -q -y -p "$out/$2" --override-channels -c conda-forge "$2" &&
-    ln -s "$(find "$out/$2" -name "$1" -executable -not -type d -print -quit)" "$out/bin/$1"
-}
-
-minutes() {
-  echo "$(((SECONDS + 59) / 60)) minutes"
-}
-
-check_nothing_is_left() {
-  local left
-  export -n SPLITBRAIN_CI_JOB
-  left=$(grep -lsxzF "SPLITBRAIN_CI_JOB=$out" /proc/[0-9]*/environ | cut -d / -f 3 | xargs -r ps -o pid=,args= -p)
-  if [ -z "$left" ]; then
-    summary+=("ok       nothing left behind")
-  else
-    summary+=("FAILED   nothing left behind; these processes are alive:" "$left")
-    failed=$((failed + 1))
-  fi
-}
-
 print_summary() {
   local name
   printf '\n== summary\n'
   printf '%s\n' "${summary[@]}"
-  printf '%d failed, %d skipped, in %s\n' "$failed" "$skipped" "$(minutes)"
+  printf '%d failed, %d skipped, in %d s\n' "$failed" "$skipped" "$SECONDS"
 
   # Repeat the failures, for readers who see only the end of the log. A run's report has the reason at its
   # beginning, and cargo's output at its end.

@@ -1,4 +1,4 @@
-# Runs `.ci/run` on every pull request and on main, and `.ci/run --all` every night.
+# Runs `.ci/run` on every pull request and on main, and each of its further parts every night.
 name: checks
 on:
   pull_request:
@@ -13,9 +13,30 @@ concurrency:
   group: checks-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 jobs:
-  checks:
+  # The empty name stands for plain `.ci/run`.
+  parts:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        env:
+          NIGHTLY: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+        run: |
+          names=$({ echo; if [ "$NIGHTLY" = true ]; then .ci/run --list; fi; } | jq -cRn '[inputs]')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  checks:
+    name: ${{ matrix.part || 'checks' }}
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     # The stores come from Debian 12. Namespaces, FUSE, ptrace and the tests of Compose need the privileges.
     container:
       image: rust:1-bookworm
@@ -35,16 +56,17 @@ jobs:
           key: dependencies-${{ hashFiles('**/Cargo.lock', '**/Cargo.toml') }}-${{ steps.rust.outputs.version }}
       - run: rustup component add clippy rustfmt
       - run: apt-get update -qq && apt-get install -y -qq cmake fuse3
-      - if: github.event_name == 'pull_request' || github.event_name == 'push'
-        run: .ci/run
-      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: .ci/run --all
+      # The checkout belongs to another user, so Git would not list its files.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run ${PART:+"$PART"}
         env:
+          PART: ${{ matrix.part }}
           # Our test cluster needs cgroup v1, and these runners have v2.
           SPLITBRAIN_MAY_SKIP: kubernetes
 
   oldest-rust:
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - run: scripts/dev/oldest-rust.sh
@@ -53,6 +75,7 @@ jobs:
   advisories:
     if: github.event_name != 'pull_request'
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - run: cargo install --locked cargo-deny

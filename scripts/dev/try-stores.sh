@@ -23,6 +23,7 @@ run() {
   local began=$SECONDS code=0 report words
   read -ra words <<<"$1"
   [ "${words[0]}" = driver ] || words=(run "${words[@]}")
+  echo "started  suite $1" >&2
   report=$("$SPLITBRAIN" "${words[@]}" --quiet --out "$out" 2>&1) || code=$?
   [ "$code" = 0 ] || printf '\n== %s ended with exit %s\n%s\n' "$1" "$code" "$report" >&2
   printf '%s\t%s\t%s\n' "$1" "$code" $((SECONDS - began))

@@ -1,0 +1,208 @@
+# shellcheck shell=bash disable=SC2154 # .ci/run and .ci/steps.sh set the variables.
+# The parts of the nightly job. Sourced by .ci/run.
+
+long_test_parts=4
+
+# Parts that run some of the ignored tests in harness/tests, with a filter for their names. The parts
+# `long-tests-N` share all the others.
+declare -A test_parts=(
+  [compose]=compose::
+  # The kernel mounts damaged images here, so a bug in ext4 or XFS can take the whole machine down.
+  [file-systems]=real_file_systems::
+  [readme-own-store]=readme::the_described_store
+  [readme-application]=readme::only_asynchronous
+  [readme-redis]=readme::redis
+  [readme-published-bugs]=readme::the_published_bugs
+  [tutorial]=docs::the_tutorial
+)
+
+# Each of these starts a cluster for some of the tests in harness/tests/kubernetes/run.sh.
+declare -A kubernetes_parts=(
+  [kubernetes-etcd]="etcd killed_harness port_forward in_cluster"
+  [kubernetes-postgres]="patroni service probes"
+  [kubernetes-search]=search
+  [kubernetes-suite]=suite
+)
+
+list_parts() {
+  local file store
+  seq --format long-tests-%g "$long_test_parts"
+  printf '%s\n' "${!test_parts[@]}" "${!kubernetes_parts[@]}" | sort
+  printf '%s\n' release packages random-cases other-workspaces replication-models examples connection-strings matrix
+
+  for file in workloads/stores/*/ci.txt; do
+    store=$(basename "$(dirname "$file")")
+    echo "store-$store"
+    ! grep -q -e --standard "$file" || echo "standard-$store"
+  done
+}
+
+# Compiles what a part needs. Its other steps then have 20 minutes together.
+compile() { # arguments of cargo...
+  restore_dependencies
+  step 25m "compilation" cargo "$@" --locked || return
+  summary+=("         compiled after $SECONDS s")
+  # shellcheck disable=SC2034 # .ci/steps.sh reads it.
+  deadline=$((SECONDS + 20 * 60))
+  install_packages ip=iproute2 nft=nftables
+}
+
+compile_tests() {
+  compile test --workspace --no-run --test harness
+}
+
+ignored_tests=(cargo test --workspace --locked --test harness -- --ignored)
+
+run_long_tests() { # number of the part
+  local filter names skips=(--skip the_release_gate)
+  compile_tests || return
+  for filter in "${test_parts[@]}"; do skips+=(--skip "$filter"); done
+
+  # Tests in one file take about equally long, so we deal them out in turn.
+  step 1m "list of the long tests" "${ignored_tests[@]}" --list --format terse "${skips[@]}" >/dev/null || return
+  mapfile -t names < <(sed -n 's/: test$//p' "$out/list of the long tests.log" | sed -n "$1~${long_test_parts}p")
+
+  step 5m "installation" "$SPLITBRAIN" install etcd
+  link_etcd
+  step 20m "long tests" "${ignored_tests[@]}" --exact "${names[@]}"
+}
+
+run_named_tests() { # part
+  compile_tests || return
+  case $1 in
+    compose) unpack_engine; step 5m "installation" "$SPLITBRAIN" install etcd ;;
+    file-systems) install_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs ;;
+  esac
+
+  # Cargo succeeds if a filter matches nothing, as it would after a test is renamed.
+  step 20m "$1" "${ignored_tests[@]}" "${test_parts[$1]}" &&
+    step 1m "at least one test ran" grep -E '^test result: ok\. [1-9]' "$out/$1.log"
+}
+
+# Each line of a store's ci.txt is `NAME: ARGUMENTS`, for `splitbrain install NAME` and `splitbrain run
+# ARGUMENTS`. Arguments that begin with `driver conform` are a whole command.
+run_store() { # store, options of grep that select the lines...
+  local store=$1 lines packages line suite
+  compile build || return
+  mapfile -t lines < <(grep "${@:2}" "workloads/stores/$store/ci.txt")
+  mapfile -t packages < <(printf '%s\n' "${lines[@]%%:*}" | sort -u)
+
+  if ! attempt 15m "installation" "$SPLITBRAIN" install "${packages[@]}"; then
+    skip "$store" "it could not be installed"
+    return
+  fi
+
+  for line in "${lines[@]}"; do
+    suite=${line#*: }
+    # Power failures need FUSE, which some containers forbid.
+    if [[ $suite != driver* ]] && timeout 60 "$SPLITBRAIN" validate "${suite%% *}" | grep -A 9 'cannot run on this machine'; then
+      skip "$store" "this machine cannot run the suite $suite; the reason is above"
+    else
+      step 20m "$suite" scripts/dev/try-stores.sh "$out/stores" "$suite"
+    fi
+  done
+}
+
+run_kubernetes() { # tests...
+  local tests=$PWD/harness/tests/kubernetes
+  compile build || return
+  mkdir "$out/pods"
+  if [ -n "${SPLITBRAIN_TEST_CONTEXT:-}" ]; then
+    step 20m "Kubernetes" env --chdir="$out/pods" "$tests/run.sh" "$SPLITBRAIN" "$@"
+    return
+  fi
+
+  if [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/freezer ] || [ ! -d /usr/lib/postgresql/15 ]; then
+    skip kubernetes "it needs SPLITBRAIN_TEST_CONTEXT, or root, cgroups of version 1 and Debian's PostgreSQL 15"
+    return
+  fi
+  step 10m "installation of Kubernetes" scripts/dev/kubernetes.sh fetch "$out/kubernetes" &&
+    step 20m "Kubernetes" env LIMIT=1200 scripts/dev/kubernetes.sh run "$out/kubernetes" "$out/pods" sh -ec \
+      "'$tests/images.sh' '$SPLITBRAIN'; mkdir /opt/state/tests; cd /opt/state/tests; '$tests/run.sh' '$SPLITBRAIN' $*"
+}
+
+# The other parts test the development build, which differs in its optimization and its overflow checks.
+run_release() {
+  compile build --release || return
+  step 10m "release gate" target/release/splitbrain run --out "$out/release"
+}
+
+run_packages() {
+  compile build --workspace --bin splitbrain --example pages || return
+  unpack_engine
+  step 20m "release archive" env PROFILE=dev scripts/release.sh "$out/packages" || return
+
+  if [ -z "${SPLITBRAIN_TEST_ENGINE:-}" ] || [ "$(id -u)" != 0 ] || ! provide kubectl kubernetes-client; then
+    skip image "it needs root, a Docker engine and kubectl"
+    return
+  fi
+  step 10m "container image" scripts/dev/try-image.sh "$SPLITBRAIN_TEST_ENGINE" "$out"/packages/*.tar.gz
+}
+
+run_random_cases() {
+  compile test --workspace --no-run --lib || return
+  step 20m "all random cases" env SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --locked --lib
+}
+
+# The drivers, the benchmarks and the library's example are workspaces of their own. This part only compiles.
+run_other_workspaces() {
+  local workspace
+  for workspace in workloads/drivers scripts/bench/checker scripts/bench/load; do
+    step 15m "lints of $(basename "$workspace")" cargo clippy --target-dir target/lints --locked \
+      --manifest-path "$workspace/Cargo.toml" --all-features -- -D warnings
+  done
+  step 10m "API documentation" env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --locked
+  step 10m "example of the library" cargo test --locked --quiet --target-dir target/turmoil \
+    --manifest-path workloads/examples/turmoil/Cargo.toml
+}
+
+run_replication_models() {
+  compile build || return
+  step 10m "replication models" scripts/dev/try-stores.sh "$out/stores" "multi-leader --only all-to-all" \
+    "leaderless --only abd-is-linearizable" "shards --only bank-across-shards"
+}
+
+# Runs an example's correct test, and then one that must fail with this text.
+try_example() { # example, correct test, flawed test, text
+  local results=$SPLITBRAIN_CI_JOB/$1
+  local run=(env "PATH=$SPLITBRAIN_CI_JOB/python/bin:$PATH" "$SPLITBRAIN" run "workloads/examples/$1/suite.yaml" --out "$results" --only)
+  "${run[@]}" "$2" || return
+  ! "${run[@]}" "$3" && grep -q "$4" "$results/latest/report.txt"
+}
+export -f try_example
+
+run_examples() {
+  local requirements=(workloads/examples/*/requirements.txt)
+  compile build || return
+  step 10m "installation" "$SPLITBRAIN" install etcd redis postgres
+  install_python "${requirements[@]/#/--requirement=}"
+
+  step 5m "ticket shop" try_example ticket-shop synchronous asynchronous 'assertion failed: no ticket is sold twice'
+  step 5m "job queue" try_example job-queue acks-late acks-early 'jobs were never done'
+  step 5m "two-phase commit" try_example two-phase-commit decisions-on-disk decisions-in-memory 'reached only one bank'
+  step 5m "service discovery" try_example service-discovery correct skips-ahead 'n1 sees'
+  step 5m "client library" try_example client-library no-retries default-retries 'phantom value'
+}
+
+run_connection_strings() {
+  compile build || return
+  step 15m "installation" "$SPLITBRAIN" install mysql mongodb
+  install_python pymongo
+  step 10m "connection strings" "$out/python/bin/python" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql mongodb
+}
+
+run_matrix() {
+  compile test --workspace --no-run || return
+  step 20m "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
+}
+
+run_part() { # part
+  # shellcheck disable=SC2086 # The list of Kubernetes tests is split on purpose.
+  case $1 in
+    long-tests-*) run_long_tests "${1##*-}" ;;
+    store-*) run_store "${1#store-}" -v -e --standard ;;
+    standard-*) run_store "${1#standard-}" -e --standard ;;
+    kubernetes-*) run_kubernetes ${kubernetes_parts[$1]} ;;
+    *) if [ -n "${test_parts[$1]:-}" ]; then run_named_tests "$1"; else "run_${1//-/_}"; fi ;;
+  esac
+}
