@@ -35,6 +35,9 @@ const RECENT: Micros = Micros(2_000_000);
 const MANY_FILES: usize = 100;
 const IN_MEMORY_MAX: u64 = 256 << 20;
 
+/// The most that such a store can write, so that a recovery that runs away can't exhaust the memory.
+const TMPFS_SIZE: u64 = 4 * IN_MEMORY_MAX;
+
 /// Prepares a new run's directory for an image: the history up to the crash, and the nodes' files.
 /// Recorded directories follow later, because the sandbox writes them.
 pub(crate) fn restore(
@@ -127,7 +130,7 @@ pub(crate) fn write_directory(
         && crashed.tree.size() <= IN_MEMORY_MAX
     {
         fs::create_dir(&path)?;
-        sandbox::move_to_memory(&path)?;
+        sandbox::move_to_memory(&path, TMPFS_SIZE)?;
     }
     crashed
         .tree

@@ -9,6 +9,7 @@ use splitbrain_results::{secret, space};
 
 use super::Cluster;
 use crate::events::EventLog;
+use crate::linux::sandbox;
 
 /// Remembers whether the disk was ever full, because a node may exit as a result even after space
 /// is freed.
@@ -26,7 +27,8 @@ impl FreeSpace {
     /// Fails if the disk is full now or was during an earlier call. We record the first failure
     /// immediately, so that it appears in the event log before its consequences.
     pub(super) fn check(&self) -> anyhow::Result<()> {
-        if let Err(error) = space::require_to_continue(&self.directory) {
+        let on_disk = space::require_to_continue(&self.directory);
+        if let Err(error) = on_disk.and_then(|()| sandbox::require_free_memory()) {
             self.first_error.get_or_init(|| {
                 let message = secret::masked(&format!("{error:#}"));
                 self.events.emit(Event::Aborted(message.clone()));

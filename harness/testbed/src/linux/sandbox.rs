@@ -13,9 +13,12 @@ use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
+use parking_lot::Mutex;
+use splitbrain_record::{Diagnostic, units};
+use splitbrain_results::space;
 
 use super::namespace::LOOPBACK;
 use super::privileges;
@@ -34,6 +37,12 @@ pub(crate) const PASSWORD: &str = "5b117b4a10000000000000000000c0de";
 /// The run directory's real path outside the sandbox. Set once this process has entered a sandbox.
 static OUTER_ROOT: OnceLock<PathBuf> = OnceLock::new();
 
+/// The size of the sandbox's `/dev/shm`, which all nodes share.
+const SHARED_MEMORY_SIZE: u64 = 2 << 30;
+
+/// Each tmpfs in this sandbox, and its size.
+static IN_MEMORY: Mutex<Vec<(PathBuf, u64)>> = Mutex::new(Vec::new());
+
 /// Moves this process into a new sandbox for the run in `directory`. It must not have started a thread yet.
 pub fn enter(directory: &Path) -> Result<()> {
     const NONE: Option<&str> = None;
@@ -45,8 +54,7 @@ pub fn enter(directory: &Path) -> Result<()> {
 
     let real = File::open(directory)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
-    mount(Some("tmpfs"), PRIVATE, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, NONE)
-        .with_context(|| format!("cannot mount over {PRIVATE}"))?;
+    mount_tmpfs(PRIVATE.as_ref(), SHARED_MEMORY_SIZE)?;
 
     // A symlink wouldn't do, because a store may resolve it and save the result. We mount through
     // the open descriptor, because if the user keeps the results in `/dev/shm`, we just hid the
@@ -61,21 +69,39 @@ pub fn enter(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Covers an empty directory with a tmpfs that ends with this sandbox. Does nothing before Linux 6.6,
-/// whose tmpfs lacks `O_DIRECT` and extended attributes.
-pub fn move_to_memory(directory: &Path) -> Result<()> {
+/// Covers an empty directory with a tmpfs of `size` bytes that ends with this sandbox. Does nothing
+/// before Linux 6.6, whose tmpfs lacks `O_DIRECT` and extended attributes.
+pub fn move_to_memory(directory: &Path, size: u64) -> Result<()> {
     assert!(is_entered(), "the mount must be private");
     if procfs::KernelVersion::current()? < procfs::KernelVersion::new(6, 6, 0) {
         return Ok(());
     }
-    mount(
-        Some("tmpfs"),
-        directory,
-        Some("tmpfs"),
-        MsFlags::MS_NOSUID | MsFlags::MS_NODEV,
-        None::<&str>,
-    )
-    .with_context(|| format!("cannot mount over {}", directory.display()))
+    mount_tmpfs(directory, size)
+}
+
+fn mount_tmpfs(directory: &Path, size: u64) -> Result<()> {
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+    mount(Some("tmpfs"), directory, Some("tmpfs"), flags, Some(format!("size={size}").as_str()))
+        .with_context(|| format!("cannot mount over {}", directory.display()))?;
+    IN_MEMORY.lock().push((directory.into(), size));
+    Ok(())
+}
+
+/// Fails if a tmpfs of this sandbox is nearly full. The store would have had more room outside it,
+/// so its errors are not its fault.
+pub(crate) fn require_free_memory() -> Result<()> {
+    for (directory, size) in IN_MEMORY.lock().iter() {
+        if space::require_to_continue(directory).is_err() {
+            let message = format!(
+                "the recovery from a crash image filled {}, which holds {} in memory",
+                directory.display(),
+                units::bytes(*size)
+            );
+            let help = "let the store preallocate less, or leave out `crash-images` with `skip`";
+            bail!(Diagnostic::new(message, help));
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether this process is in a sandbox.

@@ -27,7 +27,7 @@ fi
 set -e
 cd "$(dirname "$0")"
 ip link set lo up
-mount -t tmpfs tmpfs /dev/shm
+mount -t tmpfs -o size=2g tmpfs /dev/shm
 "#;
 
 /// How many seconds the script gives a cluster to start, beyond any head start.
