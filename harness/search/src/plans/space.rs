@@ -17,7 +17,8 @@ use splitbrain_record::{Crash, Resources};
 use splitbrain_runner::images::FileOperation;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
-use splitbrain_runner::suite::{Run, limits, validate};
+use splitbrain_runner::suite::validate::{self, KeySpace};
+use splitbrain_runner::suite::{Run, limits};
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::{SPARES, TargetSpec, VALUE_SIZE};
 use splitbrain_workloads::WorkloadSpec;
@@ -248,20 +249,25 @@ impl Space {
         let required = chosen.len();
 
         let description = &variant.description;
+        let mut chosen_keys: Vec<KeySpace> =
+            chosen.iter().map(|workload| KeySpace::of(workload, description)).collect();
         let wants_snapshots: bool = value(draw, "snapshots")?;
         for extra in draw_list(draw, &json!("$if-possible"))? {
             let Ok(extra) = self.workload(variant, extra) else { continue };
-            let fits = |other: &WorkloadSpec| {
+            let keys = KeySpace::of(&extra, description);
+            let fits = |(other, other_keys): (&WorkloadSpec, &KeySpace)| {
                 other.name() != extra.name()
-                    && validate::interference(other, &extra, description).is_none()
+                    && other_keys.interference(&keys).is_none()
                     && !(wants_snapshots && prevents_snapshots(&extra, description))
             };
 
             if let Some(same) = chosen[..required].iter().position(|own| own.name() == extra.name())
             {
                 chosen[same] = extra;
-            } else if chosen.len() < room && chosen.iter().all(fits) {
+                chosen_keys[same] = keys;
+            } else if chosen.len() < room && chosen.iter().zip(&chosen_keys).all(fits) {
                 chosen.push(extra);
+                chosen_keys.push(keys);
             }
         }
 

@@ -31,7 +31,7 @@ use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::{NameChecker, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
-pub use self::workload::interference;
+pub use self::workload::KeySpace;
 use super::stop::{Stop, is_provable_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 

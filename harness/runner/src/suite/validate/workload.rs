@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_config::{Path, Problems};
 use splitbrain_history::level::Level;
-use splitbrain_history::operation::Op;
+use splitbrain_history::operation::{Op, OpKind};
 use splitbrain_record::Expect;
 use splitbrain_targets::client::{Omission, omissions};
 use splitbrain_targets::description::Description;
@@ -108,20 +108,25 @@ pub(super) fn check_alongside(
     description: &Description,
     suite: &Suite,
 ) {
-    if run.expect != Expect::Pass && !run.alongside.is_empty() {
+    if run.alongside.is_empty() {
+        return;
+    }
+    if run.expect != Expect::Pass {
         problems
             .add(run_path.key("alongside"), "a canary can have only one workload")
             .help("remove `alongside`, or `expect` and `control`");
     }
 
+    let mut checked = vec![(&run.workload, KeySpace::of(&run.workload, description))];
     for (index, workload) in run.alongside.iter().enumerate() {
         let path = run_path.key("alongside").index(index);
         check_parameters(problems, &path, workload);
         check_level(problems, path.clone(), workload, run.level_for(workload, suite));
         check_needs(problems, &path, workload, target, description);
 
-        for earlier in std::iter::once(&run.workload).chain(&run.alongside[..index]) {
-            if let Some(why) = interference(earlier, workload, description) {
+        let keys = KeySpace::of(workload, description);
+        for (earlier, earlier_keys) in &checked {
+            if let Some(why) = earlier_keys.interference(&keys) {
                 let names = format!("`{}` and `{}`", earlier.name(), workload.name());
                 problems
                     .add(path.clone(), format!("{names} would see each other's data"))
@@ -129,26 +134,51 @@ pub(super) fn check_alongside(
                     .help("choose another workload, or give this one a test of its own");
             }
         }
+        checked.push((workload, keys));
     }
 }
 
-/// If one workload could see the other's data, returns the reason.
-pub fn interference(
-    first: &WorkloadSpec,
-    second: &WorkloadSpec,
-    description: &Description,
-) -> Option<String> {
-    // Their generators need valid parameters.
-    first.validate().and(second.validate()).ok()?;
-    let operations = [first.first_operations(), second.first_operations()];
+/// The keys that a workload uses on a target.
+///
+/// Finding them runs the workload's generator, which is too slow to repeat for each pair of
+/// workloads in each plan.
+pub enum KeySpace {
+    /// The workload's parameters are invalid, so its generator can't run.
+    Unknown,
+    /// The request for this kind of operation has no key, so it could touch any data.
+    Everything(OpKind),
+    /// The keys that start with one of these letters.
+    Letters(BTreeSet<char>),
+}
 
-    if let Some(op) = omissions::first_without_key(description, operations.iter().flatten()) {
-        return Some(format!("the request for `{}` does not contain the key", op.kind()));
+impl KeySpace {
+    /// Finds the keys from the workload's first operations.
+    pub fn of(workload: &WorkloadSpec, description: &Description) -> KeySpace {
+        if workload.validate().is_err() {
+            return KeySpace::Unknown;
+        }
+
+        let operations = workload.first_operations();
+        match omissions::first_without_key(description, &operations) {
+            Some(op) => KeySpace::Everything(op.kind()),
+            None => KeySpace::Letters(first_letters(&operations)),
+        }
     }
 
-    let [first_initials, second_initials] = operations.map(|operations| first_letters(&operations));
-    let letter = first_initials.intersection(&second_initials).next()?;
-    Some(format!("the keys of both start with `{letter}`"))
+    /// If one workload could see the other's data, returns the reason.
+    pub fn interference(&self, other: &KeySpace) -> Option<String> {
+        match (self, other) {
+            // `check_parameters` already refuses the test.
+            (KeySpace::Unknown, _) | (_, KeySpace::Unknown) => None,
+            (KeySpace::Everything(kind), _) | (_, KeySpace::Everything(kind)) => {
+                Some(format!("the request for `{kind}` does not contain the key"))
+            }
+            (KeySpace::Letters(own), KeySpace::Letters(others)) => {
+                let letter = own.intersection(others).next()?;
+                Some(format!("the keys of both start with `{letter}`"))
+            }
+        }
+    }
 }
 
 /// Returns the first letter of every key. A workload uses one letter for each kind of key, followed
