@@ -165,7 +165,7 @@ fn title(name: &str) -> String {
 }
 
 /// Iterates over a list's items. A single value yields itself, and an absent value yields nothing.
-fn items(value: &Json) -> impl Iterator<Item = &Json> {
+pub(crate) fn items(value: &Json) -> impl Iterator<Item = &Json> {
     let all = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     all.iter().filter(|item| !item.is_null())
 }

@@ -14,7 +14,7 @@ use super::{Path, Problem, Step, nearest};
 
 /// Terms from other tools and manuals, each mapped to our own term.
 #[rustfmt::skip]
-const SYNONYMS: [(&[&str], &str); 30] = [
+const SYNONYMS: [(&[&str], &str); 24] = [
     (&["master", "primary"], "leader"),
     (&["slave", "replica", "secondary", "standby"], "follower"),
     (&["any"], "random"),
@@ -36,15 +36,9 @@ const SYNONYMS: [(&[&str], &str); 30] = [
     (&["success", "uptime"], "availability"),
     (&["rpo"], "recovery-point"),
     (&["qps"], "rate"),
-    (&["beside"], "sidecars"),
-    (&["shared"], "services"),
-    (&["runs"], "tests"),
-    (&["disk-loss", "power-cut"], "power-failure"),
-    (&["dials"], "action"),
+    (&["power-cut"], "power-failure"),
     (&["anomaly"], "symptoms"),
     (&["strong"], "linearizable"),
-    (&["promises"], "guarantees"),
-    (&["except-parts"], "skip"),
 ];
 
 /// What we need to know about a file format to write good error messages for it.

@@ -227,6 +227,11 @@ impl SuiteDirectory {
         self.path.join("summary.json")
     }
 
+    /// The log of what the command tested, with one line for each run.
+    pub fn campaign(&self) -> PathBuf {
+        self.path.join("campaign.jsonl")
+    }
+
     /// Returns a run's directory, which need not exist.
     pub fn run(&self, name: &str) -> RunDirectory {
         RunDirectory { path: self.path.join(name), location: self.location.join(name) }

@@ -1,27 +1,61 @@
-//! Reads and writes a suite directory's `summary.json`.
+//! Reads and writes a suite directory's `summary.json`, and reads its `campaign.jsonl`.
 
-use std::io::ErrorKind;
+use std::io::{BufRead as _, BufReader, ErrorKind, Read as _};
 use std::path::Path;
 
 use anyhow::Context as _;
 use splitbrain_config::usage::usage;
+use splitbrain_record::migrate::{self, Outline};
 use splitbrain_record::{Diagnostic, SuiteRecord, json};
 
 use super::directory::{self, RunDirectory, SuiteDirectory};
 use super::{input, url_password};
 
+/// How much of a campaign log we read to find its header.
+const CAMPAIGN_HEADER_MAX: u64 = 1 << 20;
+
+/// Reads a text file. One that is not UTF-8 is a usage error.
+fn read_text(path: &Path) -> anyhow::Result<String> {
+    match input::read_to_string(path) {
+        Err(error) if error.kind() == ErrorKind::InvalidData => Err(in_file(path, error)),
+        read => read.with_context(|| format!("cannot read {}", path.display())),
+    }
+}
+
+fn in_file(path: &Path, error: impl std::fmt::Display) -> anyhow::Error {
+    usage(format!("{}: {error}", path.display()))
+}
+
 impl SuiteDirectory {
     /// Reads the summary. A file that does not parse is a usage error.
     pub fn read_summary(&self) -> anyhow::Result<SuiteRecord> {
         let path = self.summary();
-        let text = match input::read_to_string(&path) {
-            Err(error) if error.kind() == ErrorKind::InvalidData => {
-                return Err(usage(format!("{}: {error}", path.display())));
-            }
-            read => read.with_context(|| format!("cannot read {}", path.display()))?,
-        };
-        json::read_suite(text.as_bytes())
-            .map_err(|error| usage(format!("{}: {error}", path.display())))
+        json::read_suite(read_text(&path)?.as_bytes()).map_err(|error| in_file(&path, error))
+    }
+
+    /// If the results are too old to migrate, reads the summary's outline.
+    fn read_outline(&self) -> anyhow::Result<Option<Outline>> {
+        let campaign = input::open(&self.campaign())
+            .ok()
+            .and_then(|file| BufReader::new(file.take(CAMPAIGN_HEADER_MAX)).lines().next()?.ok());
+        let path = self.summary();
+        json::read_outline(&read_text(&path)?, campaign.as_deref())
+            .map_err(|error| in_file(&path, error))
+    }
+
+    /// Reads the text of the campaign log.
+    pub fn read_campaign(&self) -> anyhow::Result<String> {
+        let path = self.campaign();
+        if path.exists() {
+            return read_text(&path);
+        }
+
+        let migrated =
+            read_text(&self.summary()).ok().and_then(|text| migrate::log_of_suite_part(&text));
+        migrated.ok_or_else(|| {
+            let help = "give the whole directory of a suite, a search or one of their parts";
+            usage(Diagnostic::new(format!("{} does not exist", path.display()), help))
+        })
     }
 
     /// Replaces the summary.
@@ -34,9 +68,38 @@ impl SuiteDirectory {
 
 /// Opens a suite directory that the user named, and reads its summary.
 pub fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
+    refuse_if_too_old(path)?;
     let directory = SuiteDirectory::open(path).ok_or_else(|| not_a_suite(path))?;
     let summary = directory.read_summary()?;
     Ok((directory, summary))
+}
+
+/// If `path` is a suite that is too old to migrate, or a run in one, returns that suite and its outline.
+/// For a run, the outline has only that run and its result.
+pub fn open_outline(path: &Path) -> anyhow::Result<Option<(SuiteDirectory, Outline)>> {
+    if let Some(suite) = SuiteDirectory::open(path) {
+        return Ok(suite.read_outline()?.map(|outline| (suite, outline)));
+    }
+
+    let Ok(canonical) = path.canonicalize() else { return Ok(None) };
+    let Some(suite) = canonical.parent().and_then(SuiteDirectory::open) else { return Ok(None) };
+    let mut runs = suite.read_outline()?.into_iter().flat_map(|outline| outline.runs);
+    let run = runs.find(|run| suite.run(&run.directory).path() == canonical);
+    Ok(run.map(|run| (suite, Outline { result: run.result, runs: vec![run] })))
+}
+
+/// Fails if `path` is a suite that is too old to migrate, or a run in one.
+pub fn refuse_if_too_old(path: &Path) -> anyhow::Result<()> {
+    if open_outline(path)?.is_none() {
+        return Ok(());
+    }
+    Err(usage(Diagnostic::new(
+        format!(
+            "an early build of Splitbrain wrote {}, and this command can't read it",
+            path.display()
+        ),
+        "`splitbrain report` still prints the saved report, and `splitbrain check` checks the histories",
+    )))
 }
 
 /// Explains why `path` isn't a suite directory.

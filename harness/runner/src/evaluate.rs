@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use splitbrain_history::{History, jsonl};
 use splitbrain_judge::{self as judge, Evaluation};
-use splitbrain_record::{Cause, Event, EventRecord, Phase, RunRecord, RunSetup, json};
+use splitbrain_record::{Cause, Event, EventRecord, Phase, RunRecord, RunSetup, json, migrate};
 use splitbrain_results::directory::{RunDirectory, write};
 use splitbrain_results::input;
 use splitbrain_results::{compressed, secret};
@@ -88,7 +88,9 @@ fn events_of_aborted_run(setup: &RunSetup, why: String) -> Vec<EventRecord> {
 /// Reads a `history.jsonl`, which may be compressed.
 pub fn read_history(path: &Path) -> anyhow::Result<History> {
     let file = compressed::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-    jsonl::read(file).with_context(|| format!("in {}", path.display()))
+    let mut history = jsonl::read(file).with_context(|| format!("in {}", path.display()))?;
+    migrate::history(&mut history);
+    Ok(history)
 }
 
 /// Reads an `events.jsonl`.

@@ -52,7 +52,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     if !directory.log_index().exists() {
         return Err(Failure::usage(Diagnostic::new(
             format!("{} has no log index", directory.path().display()),
-            "the run did not start, or is from an earlier release; any logs are in its directory `nodes`",
+            "the run did not start; any logs are in its directory `nodes`",
         )));
     }
 

@@ -5,17 +5,18 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json};
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json, page};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 use splitbrain_results::abandoned::{self, Writer};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::input;
 use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_search::findings::read_detail;
 
 use super::style::{self, StyleArgs};
-use super::{CommandResult, Failure, print};
+use super::{CommandResult, Failure, eprint, print};
 
 /// The results that a command reads by default.
 pub(super) const LATEST: &str = "runs/latest";
@@ -52,6 +53,10 @@ enum Format {
 }
 
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
+    if let Some((directory, _)) = summary::open_outline(&args.run)? {
+        return print_saved_report(&directory, args);
+    }
+
     let is_suite = SuiteDirectory::open(&args.run).is_some();
     let (directory, summary) = open(&args.run)?;
     if let Some(key) = &args.key {
@@ -81,6 +86,31 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     written.context("cannot write the report")?;
 
     print(&String::from_utf8_lossy(&bytes));
+    Ok(ExitCode::Pass)
+}
+
+/// Prints the report that was saved with results that are too old to migrate.
+fn print_saved_report(directory: &SuiteDirectory, args: &Args) -> CommandResult {
+    const TOO_OLD: &str = "an early build of Splitbrain wrote these results";
+    if args.key.is_some() || !matches!(args.format, Format::Text) {
+        let message = format!("{TOO_OLD}, so --format and --key don't work on them");
+        return Err(Failure::usage(Diagnostic::new(
+            message,
+            "leave them out to print the saved report",
+        )));
+    }
+
+    let path = directory.report();
+    let saved = input::read_to_string(&path).map_err(|error| {
+        let message =
+            format!("{TOO_OLD}, and their report {} is unreadable: {error}", path.display());
+        Failure::usage(Diagnostic::new(message, "`splitbrain check` still checks their histories"))
+    })?;
+    print(&page::without_controls(&saved));
+    eprint(&format!(
+        "note: {TOO_OLD}, so this is the suite's saved report. This release can't render it again, \
+         and the commands in it may not work. `splitbrain check` checks the histories."
+    ));
     Ok(ExitCode::Pass)
 }
 
@@ -176,6 +206,7 @@ pub(super) fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)>
 
 /// Opens the suite that contains the run at `path`, and reduces its summary to that run.
 fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
+    summary::refuse_if_too_old(path)?;
     let canonical = path.canonicalize().map_err(|_| not_a_suite(path))?;
     let Some(directory) = canonical.parent().and_then(SuiteDirectory::open) else {
         return Err(not_a_suite(path));

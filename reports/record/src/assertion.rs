@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
@@ -11,7 +12,7 @@ use super::CheckName;
 
 /// One assertion report.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Assertion {
     /// The message, which identifies the assertion.
@@ -27,7 +28,9 @@ pub struct Assertion {
 }
 
 /// What a report says about its assertion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum AssertionState {
     /// The assertion should hold at least once, but hasn't yet: it was only declared, or is a
@@ -42,7 +45,7 @@ pub enum AssertionState {
 }
 
 /// A process that reports assertions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reporter {
     /// A node, sidecar or service.
@@ -53,7 +56,7 @@ pub enum Reporter {
 
 /// Where and when an assertion or a command failed to hold.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Incident {
     /// The assertion or the command.
@@ -76,7 +79,7 @@ pub struct Incident {
 
 /// Tracks the assertions that should hold at least once, over one run or many. Assertions are
 /// identified by their messages.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AssertionCoverage {
     /// The assertions that a process reported as [`AssertionState::Awaited`].

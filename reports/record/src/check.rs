@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
@@ -14,7 +15,7 @@ use splitbrain_history::verdict::AnomalyKind;
 use super::{CheckName, RunResult, Symptom};
 
 /// One requirement on a run, and its outcome.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
     /// The check's name.
@@ -45,7 +46,7 @@ impl Check {
 }
 
 /// A check's outcome. The strings are only for display; no logic depends on them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     /// The run met the requirement.
@@ -101,7 +102,7 @@ impl Outcome {
 }
 
 /// The proof that a check is broken. For a checker, the counterexample is in its judgement.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Proof {
     /// What was observed.
@@ -116,7 +117,9 @@ pub struct Proof {
 
 /// Why a check's outcome is unknown. A cause early in this list often leads to the later ones, so a
 /// result's reason names the earliest. `docs/reference/results.md` gives the remedy for each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
     /// Splitbrain panicked or contradicted itself.
@@ -170,7 +173,7 @@ impl fmt::Display for Cause {
 }
 
 /// A gate's limit, and the bounds on the measured value.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Measurement {
     /// The unit of all three numbers.
@@ -184,7 +187,7 @@ pub struct Measurement {
 }
 
 /// A [`Measurement`]'s unit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unit {
     /// A duration.

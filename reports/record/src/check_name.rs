@@ -1,8 +1,11 @@
 //! The names of all checks.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 use super::{Invariant, Metric};
 
@@ -115,6 +118,14 @@ check_names! {
 }
 
 impl CheckName {
+    /// Returns all checks except the checkers and the user's own.
+    fn listed() -> Vec<CheckName> {
+        let mut listed = [Self::BUILT_IN, Self::EVIDENCE].concat();
+        listed.extend(Invariant::ALL.map(CheckName::Invariant));
+        listed.extend(Metric::ALL.map(CheckName::Gate));
+        listed
+    }
+
     /// Parses a name that begins with `check:`, `assert:` or `command:`.
     pub fn user_defined(text: &str) -> Option<CheckName> {
         match text.split_once(':')? {
@@ -151,13 +162,19 @@ impl FromStr for CheckName {
             return Ok(name);
         }
 
-        let mut listed = [Self::BUILT_IN, Self::EVIDENCE].concat();
-        listed.extend(Invariant::ALL.map(CheckName::Invariant));
-        listed.extend(Metric::ALL.map(CheckName::Gate));
-
-        let found = listed.into_iter().find(|name| name.to_string() == text);
+        let found = Self::listed().into_iter().find(|name| name.to_string() == text);
         Ok(found.unwrap_or_else(|| CheckName::Checker(text.to_string())))
     }
 }
 
 serde_as_string!(CheckName);
+
+impl JsonSchema for CheckName {
+    fn schema_name() -> Cow<'static, str> {
+        "CheckName".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "anyOf": [{ "enum": Self::listed() }, { "type": "string" }] })
+    }
+}

@@ -1,10 +1,13 @@
 //! The commands in the user's own workload, and their executions.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 
 /// Determines when a command runs. All kinds except `Line` come from Antithesis test templates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommandKind {
     /// Runs alone, before the load.
@@ -60,7 +63,7 @@ impl CommandKind {
 }
 
 /// A single command execution.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Execution {
     /// The execution's number within the run, starting at 1.
@@ -110,7 +113,7 @@ impl Execution {
 }
 
 /// How an execution ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExecutionEnd {
     /// The command exited with this code. As in a shell, signal N gives 128 + N.
@@ -134,7 +137,7 @@ impl ExecutionEnd {
 }
 
 /// The work that the commands did between `since` and this event's time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Activity {
     /// When the period started, relative to the run's start.
@@ -146,7 +149,7 @@ pub struct Activity {
 }
 
 /// How we count the commands' work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ActivityUnit {
     /// A message that reached a node or a service.
@@ -169,7 +172,7 @@ impl ActivityUnit {
 }
 
 /// How often a command ran.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandStats {
     /// The command's file name.

@@ -1,12 +1,13 @@
 //! Comparisons between the nodes' data, and their result. `measure/convergence.rs` defines how we
 //! measure convergence.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 
 /// One round of local reads at all nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaComparison {
     /// The time just before the round's first read.
@@ -27,7 +28,7 @@ pub struct ReplicaComparison {
 
 /// Whether and when the nodes converged on the same data. Durations are relative to `from`, the
 /// point when the load had ended and the last fault was healed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the variants document their fields")]
 pub enum Convergence {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::{InvalidValue, Micros};
 
 /// A threshold on a measure, such as `recovery: "<= 3s"`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Gate {
     /// The measure.
@@ -21,7 +21,8 @@ pub struct Gate {
 }
 
 /// A measure that a suite can set a gate on. [`Metric::meaning`] defines each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "String")]
 #[expect(missing_docs, reason = "`meaning` documents the variants")]
 pub enum Metric {
     Recovery,
@@ -149,7 +150,7 @@ impl FromStr for Metric {
 serde_as_string!(Metric);
 
 /// A gate's comparison operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Comparison {
     /// `<=`
@@ -194,7 +195,7 @@ impl fmt::Display for Comparison {
 }
 
 /// A gate's bound.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bound {
     /// A duration.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
@@ -9,7 +10,7 @@ use splitbrain_history::verdict::{AnomalyKind, Verdict};
 use super::{Interval, LatencyRecord};
 
 /// What a connection string actually connected us to, according to the server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Identity {
     /// The server's own address or name. Behind a proxy, this differs from the URL's host.
     pub host: String,
@@ -30,7 +31,7 @@ impl fmt::Display for Identity {
 }
 
 /// What a test showed about a database that the user runs.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DatabaseRecord {
     /// The host and port of each URL.
@@ -56,7 +57,7 @@ pub struct DatabaseRecord {
 }
 
 /// A failover as the clients saw it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FailoverRecord {
     /// The host that started accepting writes, or `None` if we can't tell from the URLs.
@@ -70,7 +71,7 @@ pub struct FailoverRecord {
 }
 
 /// Whether the transactions satisfied one isolation level.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IsolationRecord {
     /// The level's name in SQL.

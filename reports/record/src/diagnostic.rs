@@ -2,12 +2,22 @@
 
 use std::fmt::Display;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// An error with a message and a help text. It prints as the message, followed by `= help: ...` on
 /// the next line.
 #[derive(
-    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error,
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    thiserror::Error,
+    JsonSchema,
 )]
 #[error("{message}\n  = help: {help}")]
 pub struct Diagnostic {

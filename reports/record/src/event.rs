@@ -5,6 +5,7 @@
 //! `Process` event when n1 exits, and a `Role` event when n2 takes over as leader. The judge later
 //! reconstructs the run from these events and the history alone.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
@@ -16,7 +17,7 @@ use super::{
 };
 
 /// One line of `events.jsonl`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EventRecord {
     /// The time since the run started, on the same clock as the history.
@@ -26,26 +27,13 @@ pub struct EventRecord {
 }
 
 /// Something that happened during a run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Event {
     /// The first event: what we are running, and the criteria for judging it.
     Setup(Box<RunSetup>),
     /// The run entered a phase.
     Phase(Phase),
-    /// Another machine is ready to run nodes. Its events are timestamped when they reach the
-    /// harness.
-    Host {
-        /// The machine's name.
-        name: String,
-        /// The nodes, sidecars and services on the machine.
-        nodes: Vec<NodeId>,
-        /// How many microseconds the machine's wall clock is ahead of ours, give or take half a
-        /// round trip.
-        clock_offset_us: i64,
-        /// The shortest round trip to the machine.
-        round_trip: Micros,
-    },
     /// The driver logged in to a database that the user runs. Nothing has been written yet.
     Connected {
         /// The node that stands for the URL.
@@ -280,7 +268,7 @@ pub enum Event {
 }
 
 /// The outcome of taking and restoring a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Backup {
     /// The copy was restored and read.
@@ -293,7 +281,7 @@ pub enum Backup {
 }
 
 /// The outcome of waiting for every node in the healed cluster to apply all committed entries.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Settling {
     /// The cluster settled this long after the last heal.
@@ -313,7 +301,9 @@ pub enum Settling {
 }
 
 /// A run's phases, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
     /// Processes are being started.
@@ -341,7 +331,7 @@ pub enum Phase {
 }
 
 /// A change in a process's state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessChange {
     /// The process was started.
@@ -360,7 +350,7 @@ pub enum ProcessChange {
 }
 
 /// Why a process exited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitCause {
     /// A signal from the harness.
@@ -374,7 +364,7 @@ pub enum ExitCause {
 }
 
 /// How a node's child process exited. The strings hold the wait status.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorkerExit {
     /// The process panicked or died from a program error.
@@ -387,7 +377,7 @@ pub enum WorkerExit {
 }
 
 /// The role that a node reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// The leader.
@@ -403,7 +393,7 @@ pub enum Role {
 }
 
 /// A step in a fault's life cycle. An injected fault goes through every step except `Skipped`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultStep {
     /// The injection started.

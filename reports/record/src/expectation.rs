@@ -18,7 +18,7 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use super::{Check, CheckName, Outcome};
 
 /// The outcomes that let a run pass. By default, every applicable check must hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expectation {
     /// The symptoms that must appear.

@@ -17,17 +17,21 @@ use thiserror::Error;
 use super::{FaultKind, GroupId, Interval, Link};
 
 /// A fault's number in its plan, starting at 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct FaultId(pub u32);
 
 /// A step's position in a test, starting at one. Each repetition counts as a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(transparent)]
 pub struct StepId(pub u32);
 
 /// The record for one planned fault. Times are relative to the run's start, except `planned`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultRecord {
     /// The fault's number in the plan.
@@ -43,7 +47,6 @@ pub struct FaultRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
     /// The fault's form, such as `isolate` for a partition. Empty if the kind has only one form.
-    #[serde(default)]
     pub form: String,
     /// The classes that this kind of fault belongs to.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -68,7 +71,6 @@ pub struct FaultRecord {
     /// The links that the fault affected.
     pub links: Vec<Link>,
     /// What the fault did to its links.
-    #[serde(default)]
     pub on_links: OnLinks,
     /// What the fault did to stored data, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -235,7 +237,7 @@ pub enum FaultClass {
 }
 
 /// The result of waiting for the right moment to start or end a fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitResult {
     /// The moment came.
@@ -260,7 +262,7 @@ impl WaitResult {
 }
 
 /// What a fault does to stored data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnData {
     /// Calls on the files in the data directory fail or are slow.
@@ -291,7 +293,7 @@ impl OnData {
 
 /// The event that triggered a fault.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TriggerRecord {
     /// The node where the event happened.
@@ -308,7 +310,7 @@ pub struct TriggerRecord {
 }
 
 /// A file system call.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CallRecord {
     /// The call's family, such as `sync`.
     pub name: String,
@@ -317,7 +319,7 @@ pub struct CallRecord {
 }
 
 /// What a fault does to its links.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnLinks {
     /// No traffic passes.
@@ -336,7 +338,7 @@ pub enum OnLinks {
 }
 
 /// A fault's observed effect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effect {
     /// The fault took effect, with this evidence.
@@ -350,7 +352,7 @@ pub enum Effect {
 /// A failure in the target, such as a node that does not respond after a restart. Unlike an error
 /// in the machine or in a user's command, this counts against the target.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[error("{summary}{details}")]
 pub struct TargetFailure {

@@ -8,6 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Mutex;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::operation::NodeId;
@@ -15,7 +16,8 @@ use splitbrain_history::operation::NodeId;
 use super::Role;
 
 /// A group's name, as the store reports it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, JsonSchema)]
+#[schemars(with = "String")]
 pub struct GroupId(&'static str);
 
 impl GroupId {
@@ -74,7 +76,7 @@ serde_as_string!(GroupId);
 
 /// A node's role in one group.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaRecord {
     /// The group.

@@ -7,12 +7,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{FaultKind, units};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 
 /// The kind of crash that an image simulates on all nodes, from mildest to most severe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Crash {
     /// SIGKILL. The files keep every change.
@@ -53,7 +56,7 @@ impl fmt::Display for Crash {
 }
 
 /// Describes a crash image, and how to start the cluster on it. Times refer to the recorded run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CrashImage {
     /// The kind of crash.
@@ -89,7 +92,9 @@ pub struct CrashImage {
 }
 
 /// What a run does with a crash image.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Examination {
     /// Only the crashed node starts. That says nothing about lost writes.
@@ -114,7 +119,7 @@ impl fmt::Display for CrashImage {
 }
 
 /// How many of a search's crash images were tested.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ImageCoverage {
     /// How many runs were recorded from their first start.
     pub recordings: usize,

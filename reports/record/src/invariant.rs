@@ -47,7 +47,7 @@ impl Invariant {
 }
 
 /// A node reported in two consecutive responses that it leads a group in an epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Leadership {
     /// The node.
@@ -60,7 +60,7 @@ pub struct Leadership {
 }
 
 /// A number in a node's status was lower than in the previous poll.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Decrease {
     /// The node.

@@ -47,6 +47,7 @@ mod invariant;
 pub mod json;
 mod known;
 mod link;
+pub mod migrate;
 mod network;
 mod obstacle;
 pub mod page;
@@ -93,7 +94,10 @@ pub use suite_plan::*;
 pub use user_check::*;
 
 /// The version of `summary.json` that this build writes.
-pub const SCHEMA_VERSION: u32 = 4;
+pub const SCHEMA_VERSION: u32 = 5;
 
 /// The version of `events.jsonl` that this build writes.
-pub const EVENTS_VERSION: u32 = 4;
+pub const EVENTS_VERSION: u32 = 5;
+
+/// The version of `campaign.jsonl` that this build writes.
+pub const CAMPAIGN_VERSION: u32 = 8;

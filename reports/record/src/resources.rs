@@ -1,10 +1,11 @@
 //! The resources that a store was seen to use. A fault can't affect a store through a resource that
 //! it never uses. For example, there are no connections to reset between nodes that only speak UDP.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What the nodes used during a run's load.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Resources {
     /// The links between nodes, not counting links to services.
@@ -16,7 +17,6 @@ pub struct Resources {
     /// The time of day.
     pub wall_clock: Use,
     /// Writable shared mappings of the files in the data directories.
-    #[serde(default)]
     pub mapped_files: Use,
 }
 
@@ -32,7 +32,9 @@ impl Resources {
 }
 
 /// Whether a resource was used. To combine several observations, take the greatest.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Use {
     /// We would have seen any use, and saw none.

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
@@ -20,7 +21,7 @@ use super::{
 };
 
 /// The results of one run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunRecord {
     /// The run's name, unique within its suite.
@@ -94,7 +95,6 @@ pub struct RunRecord {
     /// The operations by kind.
     pub operations: Vec<OperationStats>,
     /// The latency over all kinds of operation.
-    #[serde(default)]
     pub latency: LatencyRecord,
     /// The number of arrivals that timed out waiting for a free client.
     pub shed: u64,
@@ -253,7 +253,9 @@ impl RunRecord {
 }
 
 /// A run's result, ordered by severity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunResult {
     /// The run met its expectation, with enough evidence.
@@ -281,7 +283,7 @@ impl fmt::Display for RunResult {
 }
 
 /// Latency for successful operations, measured from their intended start. See `measure/latency.rs`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LatencyRecord {
     /// The median.
@@ -293,7 +295,7 @@ pub struct LatencyRecord {
 }
 
 /// Counts and latencies for one kind of operation, excluding the final reads.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OperationStats {
     /// The kind.
@@ -316,7 +318,7 @@ pub struct OperationStats {
 
 /// The regions in a run.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RegionsRecord {
     /// The nodes in each region.
@@ -328,7 +330,7 @@ pub struct RegionsRecord {
 }
 
 /// The round-trip time between two regions.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DistanceRecord {
     /// The two regions.
@@ -341,7 +343,7 @@ pub struct DistanceRecord {
 
 /// The live check's findings. These are only an early warning; the verdict is decided at the end.
 #[skip_serializing_none]
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LiveCheckRecord {
     /// The first violation.
@@ -359,7 +361,7 @@ impl LiveCheckRecord {
 }
 
 /// A violation that the live check found in the history so far.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EarlyViolation {
     /// The anomaly kind. The full history may classify it differently.
@@ -374,7 +376,7 @@ pub struct EarlyViolation {
 
 /// Records that a run was stopped early because of a violation.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StopRecord {
     /// When the nodes were paused.
@@ -390,7 +392,7 @@ pub struct StopRecord {
 }
 
 /// The result of brute-force checking an anomaly's minimal history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Recheck {
     /// The minimal history's file in the run directory, if it was written.
@@ -402,7 +404,7 @@ pub struct Recheck {
 }
 
 /// The brute-force checker's opinion on an anomaly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Opinion {
     /// The second checker also finds the history impossible.

@@ -1,5 +1,6 @@
 //! The runs in the suites that ship with a store. The report for `--set` refers to them.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::verdict::AnomalyKind;
@@ -8,7 +9,7 @@ use super::TargetRecord;
 
 /// One run in a shipped suite.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     /// The suite's name.
@@ -22,7 +23,7 @@ pub struct Scenario {
 }
 
 /// A setting value that is known to make a store show an anomaly.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Weakness {
     /// The anomaly that the canary expects.

@@ -16,7 +16,7 @@ use splitbrain_workloads::WorkloadSpec;
 use super::{CheckName, Day, FaultKind, Gate, Invariant, KnownBug, Symptom};
 
 /// A run's setup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunSetup {
     /// The run's name, unique within its suite.
@@ -70,7 +70,6 @@ pub struct RunSetup {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recorded: bool,
     /// The load's planned duration.
-    #[serde(default)]
     pub duration: Micros,
     /// The faults that the suite lists, such as `kill for 2s`, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -83,13 +82,11 @@ pub struct RunSetup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub convergence_timeout: Option<Micros>,
     /// How the audit restarts all nodes at its end.
-    #[serde(default)]
     pub restart: Restart,
     /// Whether the store refuses writes after a fault until an operator steps in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_operator: bool,
     /// The number of planned faults. A complete run has a `fault-ended` event for each.
-    #[serde(default)]
     pub faults: usize,
     /// Whether one fault with a proven effect is enough, as in a search's plans.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -175,7 +172,7 @@ impl Leaders {
 }
 
 /// A run's purpose within its suite.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
     /// An ordinary test, which must pass.
@@ -229,7 +226,7 @@ impl Expect {
 
 /// The system under test.
 #[skip_serializing_none]
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TargetRecord {
     /// The target's name, such as `store` or `etcd`.

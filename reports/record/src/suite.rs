@@ -1,5 +1,6 @@
 //! The record for a whole suite, as stored in `summary.json`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
@@ -8,7 +9,7 @@ use super::{DatabaseRecord, RunOutcome, RunRecord, RunResult, Scenario, SuitePla
 
 /// A suite's results.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SuiteRecord {
     /// The [`SCHEMA_VERSION`](super::SCHEMA_VERSION) that the file was written with.
@@ -92,7 +93,7 @@ impl SuiteRecord {
 }
 
 /// One part of a split suite.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartRecord {
     /// This part's number, starting at 1.
@@ -102,7 +103,7 @@ pub struct PartRecord {
 }
 
 /// The machine that ran a suite.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HostRecord {
     /// The number of available CPUs.

@@ -5,13 +5,14 @@
 //! run`, a goal is a test, with exactly one run. In a search, a goal might be the fault `pause`,
 //! and any complete plan with a pause can meet it.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use super::{AssertionCoverage, Cause, Resources, RunRecord, RunResult, Untested};
 
 /// Everything that a suite or a search must show in order to pass.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SuitePlan {
     /// The goals, in plan order.
@@ -29,7 +30,7 @@ pub struct SuitePlan {
 
 /// What the standard suite covers for one guarantee, given what its first tests showed.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StandardScope {
     /// The guarantee's name, if the target has several.
@@ -113,7 +114,7 @@ impl SuitePlan {
 
 /// Something that one passing run must show.
 #[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Goal {
     /// A test name, or a phrase such as "the fault `pause`".
@@ -137,7 +138,7 @@ impl Goal {
 }
 
 /// Something that could not be evaluated, such as a part that is missing from a merge.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Gap {
     /// Why we couldn't evaluate it.
@@ -147,7 +148,7 @@ pub struct Gap {
 }
 
 /// Everything we need to know about a run to decide the suite's result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunOutcome {
     /// The run's name.

@@ -1,9 +1,10 @@
 //! Records the outcome of user checks: commands that examine the healed cluster or the history.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A single execution of one user check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UserCheckRecord {
     /// The check's name in the suite.
@@ -15,7 +16,7 @@ pub struct UserCheckRecord {
 }
 
 /// How a check's command ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckEnd {
     /// The command exited with this code. As in a shell, 127 means that the program was not found,

@@ -30,8 +30,8 @@ fn a_summary_of_another_version_is_rejected_with_its_version() {
     let newer = br#"{"schema_version": 9, "surprise": true}"#;
     let error = read_suite(&newer[..]).unwrap_err();
     insta::assert_snapshot!(error, @"
-        expected schema version 4, got 9
-          = help: use the release of splitbrain that wrote the file
+        a newer release of Splitbrain wrote this file: it has format 9, and this release reads formats up to 5
+          = help: upgrade Splitbrain
         ");
 }
 
@@ -74,6 +74,6 @@ fn events_without_a_header_are_refused() {
     let error = read_events(&b"{\"us\":1,\"event\":{\"phase\":\"load\"}}\n"[..]).unwrap_err();
     assert!(matches!(error, ReadError::NoVersion { .. }), "{error}");
     let error = read_events(&b"{\"events\":9}\n"[..]).unwrap_err();
-    assert!(matches!(error, ReadError::Version { found: 9, .. }), "{error}");
+    assert!(matches!(error, ReadError::TooNew { found: 9, .. }), "{error}");
     assert_eq!(read_events(&b""[..]).unwrap(), []);
 }

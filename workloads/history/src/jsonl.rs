@@ -179,6 +179,11 @@ pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
     }
 }
 
+/// Returns the JSON Schema of the lines that follow the [`Header`].
+pub fn line_schema() -> schemars::Schema {
+    schemars::schema_for!(AnyLine)
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Line {
     /// There's no more input.
@@ -539,7 +544,7 @@ struct TrailerLine {
     end: Trailer,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Trailer {
     events: u64,
@@ -552,7 +557,7 @@ struct VersionLine {
 }
 
 /// Any line after the header: an invocation, a completion or the trailer.
-#[derive(Deserialize)]
+#[derive(Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct AnyLine {
     seq: Option<u64>,

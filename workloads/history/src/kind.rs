@@ -19,6 +19,7 @@ use strum::IntoEnumIterator as _;
     strum::EnumString,
     strum::IntoStaticStr,
 )]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(from = "String", into = "String")]
 #[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum Kind {

@@ -62,6 +62,7 @@ pub const FORMAT_VERSION: u32 = 1;
 
 /// A history file's first line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Header {
     /// The writer's [`FORMAT_VERSION`].
@@ -120,6 +121,7 @@ impl Header {
 
 /// An operation's index in its history, in invocation order, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct OperationId(pub u32);
 
@@ -136,6 +138,7 @@ pub struct Timestamp {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Micros(pub u64);
 

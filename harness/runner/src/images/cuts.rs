@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_disk::{FileLoss, Loss};
 use splitbrain_file_layer::recording::Replay;
@@ -62,7 +63,7 @@ pub struct Cuts {
 }
 
 /// A system call family applied to files that match a pattern, such as syncs on `wal/*.wal`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct FileOperation {
     /// The system call family.
     pub call: FileCall,

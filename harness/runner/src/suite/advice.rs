@@ -36,12 +36,6 @@ const WRONG_KEY: [(&str, &str, &str); 2] = [
     ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
 ];
 
-/// Help text for keys that have moved under another key.
-const MOVED: [(&str, &str); 2] = [
-    ("start-timeout", "write `timeouts: { start: 30s }`"),
-    ("convergence-timeout", "write `timeouts: { settle: 30s }`"),
-];
-
 /// Replaces the generic advice for a suite error, if we have something more specific for this error
 /// kind and path.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
@@ -185,10 +179,6 @@ fn unknown(
             return Some(format!("write `expect: {{ fail: {word} }}`"));
         }
         _ => {}
-    }
-
-    if let Some(help) = lookup(&MOVED, word) {
-        return Some(help);
     }
 
     // Keep the generic help if it corrects a likely typo. The exception is the suite's top level,

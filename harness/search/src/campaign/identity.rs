@@ -3,6 +3,7 @@
 //! For example, if part 1 tested `kv.py` before an edit and part 2 afterwards, two passes would not
 //! add up to a pass of either version.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_record::FileHashes;
 use splitbrain_runner::batch::Targets;
@@ -11,7 +12,7 @@ use splitbrain_runner::batch::Targets;
 const HASH_LENGTH: usize = 12;
 
 /// Named properties, such as `seed`, with the most telling ones first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Identity(Vec<(String, String)>);
 
 impl Identity {

@@ -7,15 +7,17 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use anyhow::Context as _;
-use anyhow::{anyhow, bail};
+use anyhow::{Context as _, ensure};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
+use splitbrain_record::{
+    CAMPAIGN_VERSION, Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan, json,
+};
 use splitbrain_reports::text::Offer;
+use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::hash::hash;
-use splitbrain_results::input;
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_targets::OWN_PROGRAM;
@@ -23,19 +25,13 @@ use splitbrain_targets::OWN_PROGRAM;
 use super::identity::Identity;
 use super::trial::{TestedImage, Trial};
 
-/// The log's file name.
-const FILE: &str = "campaign.jsonl";
-
-/// The log's format version.
-const VERSION: u32 = 8;
-
 /// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
 /// run has started yet, and the second applies later on.
 const FIRST_ERRORS_MAX: usize = 4;
 const LATER_ERRORS_MAX: usize = 12;
 
 /// The command that started a campaign.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
     /// `run`
@@ -47,7 +43,7 @@ pub enum Kind {
 }
 
 /// The log's first line, which identifies the campaign.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Header {
     version: u32,
     /// The command that started the campaign.
@@ -82,7 +78,7 @@ impl Header {
         identity.add("plan", fingerprint);
 
         Header {
-            version: VERSION,
+            version: CAMPAIGN_VERSION,
             kind,
             subject,
             identity,
@@ -116,12 +112,6 @@ impl Header {
         }
         self.identity.extend(programs);
         Ok(())
-    }
-
-    /// Returns whether the header has the current version and a valid part number.
-    fn is_valid(&self) -> bool {
-        let (number, of) = self.part;
-        self.version == VERSION && (1..=of).contains(&number)
     }
 }
 
@@ -159,26 +149,21 @@ impl Log {
 
     /// Reads the log in `directory`.
     pub(super) fn read(directory: &Path) -> anyhow::Result<Log> {
-        let path = directory.join(FILE);
-        let text = input::read_to_string(&path).map_err(anyhow::Error::from);
-
-        text.and_then(|text| Log::parse(&text)).map_err(|problem| {
-            let message = format!("{}: {problem}", path.display());
-            usage(Diagnostic::new(message, "give a directory written by this release"))
-        })
+        let directory = SuiteDirectory::at(directory);
+        let text = directory.read_campaign()?;
+        Log::parse(&text)
+            .map_err(|problem| usage(format!("{}: {problem}", directory.campaign().display())))
     }
 
-    /// Parses a log. Ignores an incomplete last line, which a killed campaign can leave behind.
     fn parse(text: &str) -> anyhow::Result<Log> {
-        let mut lines = text[..text.rfind('\n').unwrap_or(0)].lines();
-        let header = serde_json::from_str::<Header>(lines.next().unwrap_or_default()).ok();
-        let Some(header) = header.filter(Header::is_valid) else {
-            bail!("expected version {VERSION}");
-        };
+        let (header, trials): (Header, Vec<Trial>) = json::read_campaign(text)?;
 
-        let mut trials = Vec::new();
-        for (number, line) in (2..).zip(lines) {
-            trials.push(parse_trial(line).map_err(|problem| anyhow!("line {number}: {problem}"))?);
+        let (number, of) = header.part;
+        ensure!((1..=of).contains(&number), "line 1: there is no part {number} of {of}");
+        for (line, trial) in (2..).zip(&trials) {
+            // We use the name as a path, so it must be safe.
+            let is_safe = nofollow::stays_below(trial.name.as_ref());
+            ensure!(is_safe, "line {line}: expected the name of a run");
         }
         Ok(Log { header, trials })
     }
@@ -189,12 +174,12 @@ impl Log {
         for trial in &self.trials {
             text += &(serde_json::to_string(trial)? + "\n");
         }
-        splitbrain_results::directory::write(&directory.join(FILE), text)
+        splitbrain_results::directory::write(&SuiteDirectory::at(directory).campaign(), text)
     }
 
     /// Appends a run, both in memory and on disk.
     pub(super) fn append(&mut self, directory: &Path, trial: Trial) -> anyhow::Result<()> {
-        let path = directory.join(FILE);
+        let path = SuiteDirectory::at(directory).campaign();
         let line = serde_json::to_string(&trial)? + "\n";
         self.trials.push(trial);
 
@@ -255,16 +240,6 @@ impl Log {
     }
 }
 
-fn parse_trial(line: &str) -> anyhow::Result<Trial> {
-    let trial: Trial = serde_json::from_str(line)?;
-
-    // We use the name as a path, so it must be safe.
-    if !nofollow::stays_below(trial.name.as_ref()) {
-        bail!("expected the name of a run");
-    }
-    Ok(trial)
-}
-
 #[cfg(test)]
 mod tests {
     use splitbrain_record::RunResult;
@@ -301,7 +276,7 @@ mod tests {
         assert_eq!(Log::open(header("one", 8), Some(path)).unwrap(), log);
         assert!(Log::open(header("two", 7), Some(path)).is_err());
 
-        let text = std::fs::read_to_string(path.join(FILE)).unwrap();
+        let text = std::fs::read_to_string(SuiteDirectory::at(path).campaign()).unwrap();
         assert_eq!(Log::parse(&text[..text.len() - 3]).unwrap().trials, log.trials[..1]);
         assert!(
             Log::parse(&text.replace(r#""b""#, r#""../b""#))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_record::{
@@ -14,7 +15,7 @@ use splitbrain_runner::images::FileOperation;
 use crate::standard::survey::Outcome;
 
 /// One run in a campaign.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Trial {
     /// The run's directory name.
     pub name: String,
@@ -23,13 +24,10 @@ pub struct Trial {
     /// The choices that led to the plan, by name.
     pub parts: Vec<String>,
     /// What the run's faults did, in one sentence.
-    #[serde(default)]
     pub sentence: String,
     /// The kinds of fault that took effect.
-    #[serde(default)]
     pub faults: BTreeSet<splitbrain_record::FaultKind>,
     /// The run's workloads, as `--workload` names them.
-    #[serde(default)]
     pub workloads: BTreeSet<String>,
     /// When the run ended, in seconds since the campaign started.
     pub seconds: f64,
@@ -84,7 +82,7 @@ pub struct Trial {
 }
 
 /// What a search learned from a recorded run's file operations.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Recording {
     /// The recording's crash image classes.
     pub classes: BTreeSet<u64>,
@@ -97,7 +95,7 @@ pub struct Recording {
 }
 
 /// The crash image that a run started from.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TestedImage {
     /// The image's description.
     pub image: CrashImage,
@@ -110,11 +108,13 @@ pub struct TestedImage {
 }
 
 /// A log line's hash, ignoring numbers and paths.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 pub struct LinePattern(pub u64);
 
 /// The facts that we use to group and explain failed runs.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Failure {
     /// The anomalies and broken gates, most severe first. There is at least one.
     pub symptoms: Vec<Observation>,
@@ -127,7 +127,7 @@ pub struct Failure {
 }
 
 /// One symptom that a run showed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Observation {
     /// The anomaly or the broken gate.
     pub symptom: Symptom,
@@ -160,7 +160,7 @@ impl Observation {
 }
 
 /// A group of lines in a run's logs that share a pattern.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LogLine {
     /// The pattern that the lines share.
     pub pattern: LinePattern,

@@ -14,7 +14,7 @@ use crate::findings;
 use crate::standard::list::TESTS;
 
 /// The version of `findings.json`.
-const VERSION: u32 = 6;
+pub const FINDINGS_VERSION: u32 = 6;
 
 /// Writes the report files for the search in `log`, whose result is in `summary`.
 pub fn save(
@@ -68,7 +68,7 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
     let (_, machines) = log.header.part;
 
     ExploreReport {
-        version: VERSION,
+        version: FINDINGS_VERSION,
         seed: Seed(log.header.seed).to_string(),
         part: (machines > 1).then_some(log.header.part),
         runs: finished.count(),

@@ -40,7 +40,10 @@ impl ReplayPlan {
         if recorded.plan.image().is_some() {
             return ReplayPlan::unchanged(&recorded.plan);
         }
-        by_role::rewrite(&recorded.plan, &recorded.faults)
+
+        let mut replay = by_role::rewrite(&recorded.plan, &recorded.faults);
+        replay.notes.extend_from_slice(&recorded.notes);
+        replay
     }
 
     fn unchanged(plan: &PlannedRun) -> ReplayPlan {

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
 use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
-use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom, migrate};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_results::input;
+use splitbrain_results::{input, summary};
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::images;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -32,20 +33,16 @@ pub struct RecordedRun {
     /// The run's entry in the suite summary, or `None` if the run directory was copied without the
     /// summary.
     pub record: Option<RunRecord>,
+    /// What `plan` lacks, if an earlier release saved it.
+    pub notes: Vec<String>,
 }
 
 impl RecordedRun {
     /// Opens a run directory, or the run named `only` in a suite directory. If the suite has a
     /// single run, `only` is optional.
     pub fn open(path: &Path, only: Option<&str>, kinds: &KnownTargets) -> anyhow::Result<Self> {
+        summary::refuse_if_too_old(path)?;
         let directory = find_directory(path, only)?;
-
-        let file = directory.plan().display().to_string();
-        let yaml = input::read_to_string(&directory.plan())
-            .map_err(|error| usage(format!("{file}: {error}")))?;
-        let imaging =
-            images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
-        let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
 
         let events = if directory.events().exists() {
             read_events(&directory.events()).map_err(|error| usage(format!("{error:#}")))?
@@ -53,14 +50,34 @@ impl RecordedRun {
             Vec::new()
         };
 
-        let record = read_record(&directory, &plan.name);
-        Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record })
+        let file = directory.plan().display().to_string();
+        let yaml = input::read_to_string(&directory.plan())
+            .map_err(|error| usage(format!("{file}: {error}")))?;
+        let (yaml, notes) = migrate_plan(&file, yaml)?;
+        let imaging =
+            images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
+        let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
+
+        let record = read_record(&directory, &plan.name)?;
+        Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record, notes })
     }
 
     /// Returns the symptom that a repetition must show to count as the same failure.
     pub fn symptom(&self) -> Symptom {
         self.record.as_ref().map_or(Symptom::Anything, rate::symptom_of)
     }
+}
+
+/// Returns a saved plan in today's format, and notes on what it lacks now. If it needs no change, it keeps
+/// its text, so that an error points at the right line.
+fn migrate_plan(file: &str, yaml: String) -> anyhow::Result<(String, Vec<String>)> {
+    let (saved, _) = splitbrain_config::parse::<Json>(file, &yaml)?;
+    let mut plan = saved.clone();
+    let notes = migrate::plan(&mut plan)
+        .map_err(|removed| usage(format!("cannot replay {file}: {removed}")))?;
+
+    let yaml = if plan == saved { yaml } else { splitbrain_config::write(&plan, &[]) };
+    Ok((yaml, notes))
 }
 
 /// Returns the run directory that `path` and `only` refer to, after checking that it has a plan.
@@ -94,9 +111,11 @@ fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
 }
 
 /// Returns a run's entry in the summary next to its directory, if there is one.
-fn read_record(directory: &RunDirectory, name: &str) -> Option<RunRecord> {
-    let suite = SuiteDirectory::at(directory.path().parent()?);
-    suite.read_summary().ok()?.runs.into_iter().find(|run| run.name == name)
+fn read_record(directory: &RunDirectory, name: &str) -> anyhow::Result<Option<RunRecord>> {
+    let Some(suite) = directory.path().parent().and_then(SuiteDirectory::open) else {
+        return Ok(None);
+    };
+    Ok(suite.read_summary()?.runs.into_iter().find(|run| run.name == name))
 }
 
 /// Returns the suite's run named `only` or, without a name, the suite's single run.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
@@ -23,19 +24,17 @@ use crate::plans::space::Space;
 use crate::subject::{PROGRESS, Subject, Variant};
 
 /// What the later tests need to know about a finished test.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Outcome {
     pub(crate) result: RunResult,
     pub(crate) latency: Option<Micros>,
     pub(crate) rate_limit: Option<u32>,
     pub(crate) failover: Option<Time>,
     /// Whether the store went on during every fault that waited for it to do so.
-    #[serde(default)]
     pub(crate) went_on: bool,
     pub(crate) convergence: Option<Time>,
     pub(crate) resources: Resources,
     /// Whether the last quarter of the faults still found a new kind of request, so that there may be more.
-    #[serde(default)]
     pub(crate) had_more_requests: bool,
 }
 

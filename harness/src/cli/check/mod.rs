@@ -7,6 +7,7 @@
 
 mod ambiguity;
 mod budget;
+mod outline;
 mod runs;
 mod source;
 
@@ -88,6 +89,11 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let [path] = args.paths.as_slice() else {
         return check_several(args);
     };
+
+    if let Some(checked) = outline::check(path, args)? {
+        print(&checked.report());
+        return Ok(ExitCode::from_result(checked.result));
+    }
 
     if let Some(suite) = SuiteDirectory::open(path) {
         if args.consistency.is_some() {
@@ -315,6 +321,11 @@ impl BriefResult {
 
 /// Judges `path` as a whole run if it is a run directory, and otherwise as a history.
 fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefResult, Failure> {
+    if let Some(outline::CheckedOutline { result, .. }) = outline::check(path, args)? {
+        let line = runs::line(result, &path.display().to_string(), outline::LIMITS);
+        return Ok(BriefResult { line, code: ExitCode::from_result(result), operations: 0 });
+    }
+
     if let Some(runs::CheckedRun { run, result, reason, .. }) = runs::rejudge_run(path, args)? {
         let why = if result == run.result { run.why } else { reason };
         let line = runs::line(result, &path.display().to_string(), &why);

@@ -2,8 +2,10 @@
 //! compare the new result with the recorded one.
 //!
 //! For example, if `summary.json` says that a run passed but its history now fails, the two
-//! judgements contradict each other, and we report a harness bug.
+//! judgements contradict each other, and we report a harness bug. If another release recorded the
+//! run, its judge may differ from ours, and the worse result counts.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
@@ -13,6 +15,7 @@ use splitbrain_record::{Cause, Diagnostic, Event, EventRecord, RunRecord, RunRes
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::summary;
+use splitbrain_runner::VERSION;
 use splitbrain_runner::evaluate::{read_events, read_history};
 
 use super::{Args, Timer};
@@ -99,6 +102,15 @@ pub(super) fn rejudge_run(path: &Path, args: &Args) -> Result<Option<CheckedRun>
         Some(suite) => suite.read_summary()?,
         None => summary::empty(RunResult::Undecided),
     };
+    let recorded = summary.runs.iter().find(|other| other.name == run.name);
+    let run = match recorded {
+        Some(recorded) if summary.version != VERSION && recorded.result != run.result => {
+            let (run, note) = compare_across_releases(run, recorded.clone(), &summary.version);
+            eprint(&format!("note: {} {note}", run.name));
+            run
+        }
+        _ => run,
+    };
     summary.runs.retain(|other| other.name != run.name);
     summary.runs.push(run.clone());
 
@@ -170,6 +182,10 @@ fn compare(run: RunRecord, recorded: RunRecord, summary: &mut SuiteRecord) -> (R
         return (run, "same result as in the run".to_string());
     }
 
+    if summary.version != VERSION {
+        return compare_across_releases(run, recorded, &summary.version);
+    }
+
     let was = format!("{} with verdict {}", recorded.result, recorded.verdict);
     let note = format!("was {was} in the run; now: {}", run.why);
     if recorded.result == RunResult::Environment {
@@ -184,5 +200,32 @@ fn compare(run: RunRecord, recorded: RunRecord, summary: &mut SuiteRecord) -> (R
         summary.plan.add_gap(Cause::HarnessBug, ExitCode::HarnessBug.meaning());
         let note = format!("WAS {was} IN THE RUN; now: {}", run.why);
         (run, note)
+    }
+}
+
+/// Like [`compare`], for a run that the build `version` recorded. Its result never improves, because
+/// that build may have checked a requirement that ours no longer has.
+fn compare_across_releases(
+    run: RunRecord,
+    recorded: RunRecord,
+    version: &str,
+) -> (RunRecord, String) {
+    let was = format!("was {} for Splitbrain {version}", recorded.result);
+    match run.result.cmp(&recorded.result) {
+        Ordering::Greater => {
+            let note = format!("{was}, but this release judges it more strictly: {}", run.why);
+            (run, note)
+        }
+        Ordering::Less => {
+            let note = format!(
+                "{was}, which stands although it would now be {}: {}",
+                run.result, recorded.why
+            );
+            (recorded, note)
+        }
+        Ordering::Equal => {
+            let note = format!("{was} too, but its history's verdict is now {}", run.verdict);
+            (run, note)
+        }
     }
 }

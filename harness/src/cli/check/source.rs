@@ -3,9 +3,9 @@
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
-use splitbrain_import::{self as import, ParsedFile, ReadOptions};
+use splitbrain_import::{self as import, Format, ParsedFile, ParsedHistory, ReadOptions};
 use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, migrate};
 use splitbrain_results::compressed;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_targets::embedded;
@@ -46,7 +46,13 @@ impl Source {
 
     pub(super) fn read(&self, options: &ReadOptions) -> Result<ParsedFile, Failure> {
         let mut input = self.input().map_err(|error| self.unreadable(&error))?;
-        import::read(&mut *input, options).map_err(|error| self.refused(&error))
+        let mut file = import::read(&mut *input, options).map_err(|error| self.refused(&error))?;
+        if let (Format::Jsonl, ParsedHistory::Operations(history)) =
+            (file.format, &mut file.history)
+        {
+            migrate::history(history);
+        }
+        Ok(file)
     }
 
     fn input(&self) -> io::Result<Box<dyn BufRead + '_>> {

@@ -5,6 +5,7 @@
 //! that the key is absent. `value: "abc"` is an invalid response, because we only ever write
 //! integers.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use splitbrain_history::operation::stream::{Event, Message, Watched};
@@ -17,7 +18,7 @@ use splitbrain_results::secret;
 use crate::template::plain;
 
 /// The fields in a successful response. Numbers may be given as strings.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Answer {
     /// Whether a conditional operation took effect: the value was swapped, the lock was granted, or
@@ -49,7 +50,7 @@ pub(super) struct Answer {
 }
 
 /// Distinguishes `null` from a missing field.
-fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+pub(super) fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
 }
 

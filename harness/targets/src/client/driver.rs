@@ -23,16 +23,16 @@ use async_trait::async_trait;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use parking_lot::Mutex;
-use serde::Serialize;
 use serde_json::{Value as Json, json};
-use splitbrain_history::operation::{Consistency, NodeId, Op, Outcome, Reason, queue};
+use splitbrain_history::operation::{NodeId, Op, Outcome, Reason};
 use splitbrain_results::secret;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use super::answer::{Answer, malformed, one_line};
+pub(crate) use super::protocol::DriverNode;
+use super::protocol::{Request, decode_answer, encode_operation};
 use crate::description::request::Response;
 use crate::program::find_program;
 use crate::{Child, Client, Launcher, RequestError, Topology};
@@ -146,7 +146,7 @@ impl Driver {
         what: &str,
         limit: Duration,
     ) -> Result<Json, RequestError> {
-        let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
+        let Some(answer) = self.exchange(address, json!({ what: {} }), None, limit).await else {
             return Err(match self.fault() {
                 Some(why) => RequestError::Permanent(format!("the driver is broken: {why}")),
                 None => RequestError::Transient("no response".to_string()),
@@ -222,7 +222,8 @@ impl Driver {
         parameters: Json,
         limit: Duration,
     ) -> Result<Response, RequestError> {
-        let Some(answer) = self.exchange(address, json!({ what: parameters }), limit).await else {
+        let Some(answer) = self.exchange(address, json!({ what: parameters }), None, limit).await
+        else {
             return Err(match self.process.exit_status() {
                 Some(status) => {
                     RequestError::Permanent(format!("the driver has exited ({status})"))
@@ -242,16 +243,14 @@ impl Driver {
     async fn exchange(
         &self,
         address: SocketAddr,
-        mut request: Json,
+        operation: Json,
+        nodes: Option<&[DriverNode]>,
         limit: Duration,
     ) -> Option<Json> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        request["id"] = id.into();
-        request["node"] = address.to_string().into();
-        if let Some(url) = self.url_of(address) {
-            request["url"] = url.into();
-        }
-        request["timeout_ms"] = (limit.as_millis() as u64).into();
+        let url = self.url_of(address);
+        let timeout_ms = limit.as_millis() as u64;
+        let request = json!(Request { id, node: address, url, timeout_ms, nodes, operation });
 
         let (caller, answer) = oneshot::channel();
         self.waiting.lock().insert(id, caller);
@@ -282,7 +281,7 @@ impl Driver {
         limit: Duration,
     ) -> Outcome {
         let request = encode_operation(op, is_final, 0);
-        let answer = self.exchange(address, request, limit + op.wait()).await;
+        let answer = self.exchange(address, request, None, limit + op.wait()).await;
         self.outcome(op, answer)
     }
 
@@ -331,83 +330,9 @@ async fn read_answers(answers: pipe::Receiver, when_started: oneshot::Receiver<W
     }
 }
 
-/// Returns the request for an operation. `seen` is the client's session position.
-fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
-    let encoded = queue::encoded(op);
-    let mut request = match encoded.as_ref().unwrap_or(op) {
-        // Don't send the values that the client saw; only the checker needs them.
-        Op::WriteSiblings { key, value, seen } => {
-            let context = Some(&seen.context).filter(|context| !context.is_empty());
-            json!({ "write-siblings": { "key": key, "value": value, "context": context } })
-        }
-        Op::Read { key, consistency: Consistency::Session } => {
-            json!({ "read": { "key": key, "consistency": { "session": seen } } })
-        }
-        sent => serde_json::to_value(sent).expect("an operation is plain data"),
-    };
-
-    if is_final
-        && let Some(parameters) = request.as_object_mut().and_then(|op| op.values_mut().next())
-        && parameters.get("consistency").is_none()
-    {
-        parameters["final"] = true.into();
-    }
-    request
-}
-
-/// Decodes a driver's response to `op`, such as `{"id":7,"failed":"not leader"}`. Returns `None` if
-/// the response violates the driver protocol. `text` is the whole response, for error messages.
-fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
-    // Remove the protocol fields, leaving only the operation's own, such as `value`. `id`, `seen`
-    // and `by` say nothing about the outcome, and are read elsewhere.
-    let mut remove = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
-    remove("id");
-    remove("seen");
-    remove("by");
-    let is_no_replica = remove("no_replica") == Some(Json::Bool(true));
-    let outcome_fields = ["ok", "failed", "unknown", "malformed"].map(remove);
-
-    if is_no_replica {
-        // The node has no replica for the key. That is only a valid response to a local read.
-        return if op.is_local() {
-            Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA)))
-        } else {
-            None
-        };
-    }
-
-    let reason = |why: &Json| Reason::new(one_line(why.as_str().unwrap_or("not-told")));
-    // A response must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
-    match outcome_fields {
-        [Some(Json::Bool(true)), None, None, None] => {
-            serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
-        }
-        // `failed: false` or `failed: null` doesn't say that the operation failed. Treating it as a
-        // failure could hide a write that took effect.
-        [None, Some(why @ (Json::String(_) | Json::Bool(true))), None, None] => {
-            Some(Outcome::Fail(reason(&why)))
-        }
-        [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
-        // The store reported success, but the driver couldn't parse its response, and quotes it
-        // here.
-        [None, None, None, Some(Json::String(quoted))] => Some(malformed(&quoted)),
-        _ => None,
-    }
-}
-
 /// Returns a line's first 300 characters with secrets masked, for error messages.
 fn excerpt(line: &str) -> String {
     format!("{:.300}", secret::masked(line))
-}
-
-/// An entry in a request's `nodes` table, which the driver uses to follow redirects.
-#[derive(Debug, Serialize)]
-pub(crate) struct DriverNode {
-    name: NodeId,
-    /// The addresses by which the store may refer to the node.
-    addresses: BTreeSet<SocketAddr>,
-    /// The address at which this client reaches the node.
-    proxy: SocketAddr,
 }
 
 impl DriverNode {
@@ -484,11 +409,9 @@ impl DriverClient {
     }
 
     async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
-        let mut request = encode_operation(op, is_final, self.seen);
-        if let Some(nodes) = &self.nodes {
-            request["nodes"] = json!(nodes);
-        }
-        self.last = self.driver.exchange(self.address, request, self.limit + op.wait()).await;
+        let request = encode_operation(op, is_final, self.seen);
+        let limit = self.limit + op.wait();
+        self.last = self.driver.exchange(self.address, request, self.nodes.as_deref(), limit).await;
 
         let seen = self.last.as_ref().and_then(|answer| answer["seen"].as_u64());
         self.seen = self.seen.max(seen.unwrap_or(0));
@@ -507,32 +430,5 @@ impl DriverClient {
 
     fn node_named(&self, name: &Json) -> Option<NodeId> {
         self.nodes.iter().flatten().map(|node| node.name).find(|node| *name == json!(node))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_history::operation::{Key, Value};
-
-    use super::*;
-
-    #[test]
-    fn the_answer_failed_false_is_no_definite_failure() {
-        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
-        let decode = |failed: bool| decode_answer(&write, json!({ "id": 7, "failed": failed }), "");
-
-        assert_eq!(decode(false), None);
-        assert_eq!(decode(true), Some(Outcome::Fail(Reason::new("not-told"))));
-    }
-
-    #[test]
-    fn a_failure_with_a_malformed_reason_is_not_definite() {
-        let write = Op::Write { key: Key::new("r0"), value: Value(1) };
-        let decode = |why: &Json| decode_answer(&write, json!({ "id": 7, "failed": why }), "");
-
-        for why in [Json::Null, json!(0), json!([]), json!({})] {
-            assert_eq!(decode(&why), None, "{why}");
-        }
-        assert_eq!(decode(&json!("busy")), Some(Outcome::Fail(Reason::new("busy"))));
     }
 }

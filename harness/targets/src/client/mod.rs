@@ -20,6 +20,7 @@ pub mod http;
 pub mod omissions;
 mod placeholders;
 pub(crate) mod prefix;
+pub mod protocol;
 mod response;
 pub(crate) mod stream;
 

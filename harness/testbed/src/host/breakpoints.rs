@@ -10,13 +10,16 @@ use std::sync::Arc;
 
 use nix::errno::Errno;
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::description::FilePattern;
 use tokio::sync::mpsc;
 
 /// A family of system calls.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum FileCall {
     /// write(2), writev(2), and their variants with an offset.
     Write,

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_judge::wording;
 use splitbrain_record::{
@@ -24,7 +25,7 @@ const CONFIGURATION_LINES_MAX: usize = 24;
 const SUITE_LINES_MAX: usize = 25;
 
 /// How the store was started in a failed run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StoreSetup {
     /// The command line for each node that the harness started.
     pub commands: Vec<String>,

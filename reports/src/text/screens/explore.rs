@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_record::{Dimension, ImageCoverage, Obstacle, RunResult, Waiver, units};
@@ -52,7 +53,7 @@ pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
 }
 
 /// A search's result. Saved as JSON in `findings.json`.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct ExploreReport {
     /// The JSON format version.
     pub version: u32,
@@ -101,7 +102,7 @@ pub struct ExploreReport {
 }
 
 /// What a search can and cannot try on its target.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Offer {
     /// Each guarantee's name, and the target with its settings for that guarantee.
     pub guarantees: Vec<(String, String)>,
@@ -116,7 +117,7 @@ pub struct Offer {
 }
 
 /// One option for a choice that plans make.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OfferedPart {
     /// The choice that this option belongs to.
     pub dimension: Dimension,
@@ -129,7 +130,7 @@ pub struct OfferedPart {
 }
 
 /// Counts the plans that included a given part.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, JsonSchema)]
 pub struct PartCoverage {
     /// How many plans included the part.
     pub plans: usize,
@@ -147,7 +148,7 @@ impl PartCoverage {
 }
 
 /// A run whose files are kept.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct KeptRun {
     /// The run's directory name.
     pub name: String,

@@ -4,6 +4,7 @@
 //! same reason, we report one finding. It shows one representative run, and says how many plans
 //! found it.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
@@ -20,7 +21,7 @@ const OTHER_RUNS_SHOWN: usize = 4;
 const QUOTED_MAX: usize = 100;
 
 /// A set of runs that failed for the same cause. One run represents them all.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Finding {
     /// The anomaly or broken gate that these runs share.
     pub kind: Symptom,
@@ -72,7 +73,7 @@ pub struct Finding {
 }
 
 /// A finding's crash image.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct FoundImage {
     /// The image's description.
     #[serde(flatten)]

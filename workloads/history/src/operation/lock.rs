@@ -9,6 +9,7 @@ use super::ClientId;
 /// A fencing token. Each time a lock is granted, it gets a higher token than before, so that the
 /// protected resource can reject a former holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Token(pub u64);
 

@@ -28,6 +28,7 @@ pub use transaction::{Condition, Step, StepReply, Transaction};
 
 /// A key in the store. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Key(pub Arc<str>);
 
@@ -54,6 +55,7 @@ impl fmt::Display for Key {
 /// checkers run in near-linear time. Imported histories may repeat values, and may hold strings
 /// ([`Value::intern`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Value(pub i64);
 
@@ -114,6 +116,7 @@ impl From<NodeId> for String {
 /// A logical client (Jepsen's process), which has at most one open operation. After an
 /// [`Outcome::Info`] it continues under a new ID, because that operation may stay open forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct ClientId(pub u32);
 
@@ -133,6 +136,7 @@ impl fmt::Display for ClientId {
 
 /// The consistency that a read requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Consistency {
     /// The strongest read that the target offers with its settings. Checked as linearizable.
@@ -150,6 +154,7 @@ pub enum Consistency {
 
 /// A client's request to a store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[expect(missing_docs, reason = "the variants document their fields")]
 pub enum Op {
@@ -235,6 +240,7 @@ pub enum Op {
 
 /// An idempotency key. It's unique to one request in a run, and shared by that request's retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct RequestKey(pub u64);
 
@@ -521,6 +527,7 @@ impl OpKind {
 
 /// The store's response to a completed operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Reply {
     /// The reply to [`Op::Read`] and [`Op::ReadGuarded`]. `None` means absent.
@@ -613,6 +620,7 @@ fn sorted(elements: &[Value]) -> Vec<Value> {
 
 /// An operation's outcome from its client's point of view, as in Jepsen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     /// The operation took effect between its invocation and its completion.
@@ -695,6 +703,7 @@ impl Outcome {
 /// Why an operation failed or is indeterminate: a short kebab-case code such as `timeout` or
 /// `no-leader`. A colon and the store's own message may follow, as in `status-503: no quorum`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Reason(pub Arc<str>);
 

@@ -10,6 +10,7 @@ use super::Value;
 
 /// The result of reading a key's siblings. The default is what a client knows before any read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Siblings {
     /// All concurrent values; empty if the key is absent.

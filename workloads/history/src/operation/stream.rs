@@ -8,6 +8,7 @@ use super::{Key, Op, Reply, Value};
 
 /// A change to a key, as a watch reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Event {
     /// The change's position. Revisions are unique, and increase with every change.
@@ -20,6 +21,7 @@ pub struct Event {
 
 /// What an [`Op::Watch`] returns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Watched {
     /// The events in delivery order.
@@ -32,6 +34,7 @@ pub struct Watched {
 
 /// A log message, as a poll returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Message {
     /// The position in the log. Offsets may have gaps.

@@ -11,6 +11,7 @@ use super::{Key, Reply, Value};
 /// An atomic if-then-else. The chosen branch's steps run in order, and each sees the earlier steps'
 /// effects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
     /// The conditions for `then`. An empty list always holds.
@@ -25,10 +26,12 @@ pub struct Transaction {
 
 /// The condition that a key has a value: `["tail", 4]`. `null` means absent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 pub struct Condition(pub Key, pub Option<Value>);
 
 /// A transaction step: `{"append":["x",5]}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
     /// Like [`Op::Read`].
@@ -47,6 +50,7 @@ pub enum Step {
 
 /// The reply to a [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum StepReply {
     /// The reply to a write, a delete, an append, or an increment whose sum the store didn't

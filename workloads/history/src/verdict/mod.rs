@@ -15,6 +15,7 @@ use crate::operation::Key;
 
 /// A check's result. An undecided check never counts as a pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     /// The whole history satisfies the property.
@@ -159,6 +160,7 @@ impl fmt::Display for AnomalyKind {
 
 /// A proven violation, with its counterexample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Anomaly {
     /// The kind of violation.
@@ -180,6 +182,7 @@ pub struct Anomaly {
 
 /// One checker's result for one history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Judgement {
     /// The checker's name, such as `linearizable`.
