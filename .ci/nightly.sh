@@ -28,7 +28,7 @@ list_parts() {
   local file store
   seq --format long-tests-%g "$long_test_parts"
   printf '%s\n' "${!test_parts[@]}" "${!kubernetes_parts[@]}" | sort
-  printf '%s\n' release packages random-cases other-workspaces replication-models examples connection-strings matrix
+  printf '%s\n' release packages random-cases simulations other-workspaces replication-models examples connection-strings matrix
 
   for file in workloads/stores/*/ci.txt; do
     store=$(basename "$(dirname "$file")")
@@ -61,6 +61,8 @@ run_long_tests() { # number of the part
   # Tests in one file take about equally long, so we deal them out in turn.
   step 1m "list of the long tests" "${ignored_tests[@]}" --list --format terse "${skips[@]}" >/dev/null || return
   mapfile -t names < <(sed -n 's/: test$//p' "$out/list of the long tests.log" | sed -n "$1~${long_test_parts}p")
+  # Without names, every ignored test would run.
+  [ "${#names[@]}" -gt 0 ] || record "list of the long tests" 1 "it is empty" || return
 
   step 5m "installation" "$SPLITBRAIN" install etcd
   link_etcd
@@ -74,9 +76,7 @@ run_named_tests() { # part
     file-systems) install_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs ;;
   esac
 
-  # Cargo succeeds if a filter matches nothing, as it would after a test is renamed.
-  step 20m "$1" "${ignored_tests[@]}" "${test_parts[$1]}" &&
-    step 1m "at least one test ran" grep -E '^test result: ok\. [1-9]' "$out/$1.log"
+  filtered_tests 20m "$1" "${ignored_tests[@]}" "${test_parts[$1]}"
 }
 
 # Each line of a store's ci.txt is `NAME: ARGUMENTS`, for `splitbrain install NAME` and `splitbrain run
@@ -144,11 +144,18 @@ run_random_cases() {
   step 20m "all random cases" env SPLITBRAIN_LONG_TESTS=1 cargo test --workspace --locked --lib
 }
 
+# The other ignored unit tests take their input from the environment, or read gigabytes.
+run_simulations() {
+  compile test --workspace --no-run --lib || return
+  filtered_tests 20m "simulations" cargo test --workspace --locked --lib -- --ignored \
+    simulation::seeded_bugs:: without_durable_acceptances the_predicted_anomalies a_search_over_budget
+}
+
 # The drivers, the benchmarks and the library's example are workspaces of their own. This part only compiles.
 run_other_workspaces() {
   local workspace
   for workspace in workloads/drivers scripts/bench/checker scripts/bench/load; do
-    step 15m "lints of $(basename "$workspace")" cargo clippy --target-dir target/lints --locked \
+    step 10m "lints of $(basename "$workspace")" cargo clippy --target-dir target/lints --locked \
       --manifest-path "$workspace/Cargo.toml" --all-features -- -D warnings
   done
   step 10m "API documentation" env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --locked

@@ -59,7 +59,7 @@ run_release_gates() {
   fi
 
   # This test runs the release suite, and compares its output with the README.
-  step 10m "release suite" cargo test --workspace --locked --test harness -- --ignored --nocapture the_release_gate
+  filtered_tests 10m "release suite" cargo test --workspace --locked --test harness -- --ignored --nocapture the_release_gate
 }
 
 # Runs a command at the lowest priority once the step with this name has printed its first line. Until then,
@@ -92,7 +92,7 @@ check_pull_request() {
   # Tests and stores often wait, so the lints run beside them.
   start 45m "lints" beside_step tests cargo clippy --workspace --all-targets --locked -- -D warnings
   step 20m "tests" cargo test --workspace --locked --no-fail-fast
-  step 5m "lease in etcd" cargo test --workspace --locked --test cluster -- --ignored
+  filtered_tests 5m "lease in etcd" cargo test --workspace --locked --test cluster -- --ignored
   step 5m "short runs of real stores" scripts/dev/try-stores.sh "$out/stores" \
     "etcd --only leader-cut-off" "redis --only canary-backup" "postgres --only standby-cut-off"
   step 10m "tests of the drivers" cargo test --locked --manifest-path workloads/drivers/Cargo.toml \

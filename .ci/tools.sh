@@ -45,6 +45,11 @@ link_etcd() {
     -exec ln -s {} "$out/bin" \; -quit 2>/dev/null
 }
 
+# Runs `cargo test` with a filter. Cargo succeeds if the filter matches nothing, as it would after a rename.
+filtered_tests() { # limit, name, command...
+  step "$@" && { grep -qE '^test result: ok\. [1-9]' "$out/$2.log" || record "$2" 1 "no test ran"; }
+}
+
 restore_dependencies() {
   attempt 5m "cached dependencies" .ci/dependencies.sh restore
 }

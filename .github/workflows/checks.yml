@@ -24,8 +24,10 @@ jobs:
       - id: list
         env:
           NIGHTLY: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+        shell: bash
+        # Our Kubernetes cluster needs cgroup v1, and these runners have v2.
         run: |
-          names=$({ echo; if [ "$NIGHTLY" = true ]; then .ci/run --list; fi; } | jq -cRn '[inputs]')
+          names=$({ echo; if [ "$NIGHTLY" = true ]; then .ci/run --list | grep -v ^kubernetes-; fi; } | jq -cRn '[inputs]')
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
   checks:
@@ -61,8 +63,6 @@ jobs:
       - run: .ci/run ${PART:+"$PART"}
         env:
           PART: ${{ matrix.part }}
-          # Our test cluster needs cgroup v1, and these runners have v2.
-          SPLITBRAIN_MAY_SKIP: kubernetes
 
   oldest-rust:
     runs-on: ubuntu-24.04

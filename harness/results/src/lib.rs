@@ -16,6 +16,7 @@ pub mod input;
 pub mod latest;
 pub mod log_index;
 pub mod logs;
+pub mod plan;
 pub mod private;
 pub mod secret;
 pub mod space;

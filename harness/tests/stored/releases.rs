@@ -137,6 +137,14 @@ fn a_plan_with_a_removed_feature_is_refused_by_name() {
     let results = unpack("3501ad18");
     edit(&results.path().join("pass/killed/plan.yaml"), "\ntests:", "\nhosts: [a, b]\ntests:");
     ends(results.path(), "replay pass", USAGE, &["`hosts`", "has been removed"]);
+    ends(results.path(), "replay malformed", USAGE, &["`exits-by-design.cut-off`"]);
+}
+
+#[test]
+fn a_run_without_its_summary_does_not_pass_on_a_removed_requirement() {
+    let results = unpack("3501ad18");
+    fs::remove_file(results.path().join("pass/summary.json")).unwrap();
+    ends(results.path(), "check pass/killed", UNDECIDED, &["`require` has been removed"]);
 }
 
 #[test]

@@ -75,14 +75,15 @@ pub enum ReadError {
         help: &'static str,
     },
     /// A value in an earlier format is not a valid record. Its migration has lost the exact position.
-    #[error("in the value that starts on line {line}: {problem}\n  = help: {help}")]
+    #[error(
+        "in the value that starts on line {line}: {problem}\n  = help: the file is \
+         damaged or from an early build; `splitbrain check` can still check each history.jsonl file"
+    )]
     MalformedValue {
         /// The line number, starting at 1.
         line: usize,
         /// The error.
         problem: serde_json::Error,
-        /// Advice for the user.
-        help: &'static str,
     },
 }
 
@@ -170,11 +171,7 @@ impl Format {
 
         let mut json = serde_json::from_slice(bytes).map_err(malformed)?;
         migrate(version, &mut json)?;
-        serde_json::from_value(json).map_err(|problem| ReadError::MalformedValue {
-            line,
-            problem,
-            help: self.help,
-        })
+        serde_json::from_value(json).map_err(|problem| ReadError::MalformedValue { line, problem })
     }
 }
 

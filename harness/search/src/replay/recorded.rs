@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
 use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
-use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom, migrate};
+use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_results::{input, summary};
+use splitbrain_results::plan::SavedPlan;
+use splitbrain_results::summary;
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::images;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -51,9 +51,7 @@ impl RecordedRun {
         };
 
         let file = directory.plan().display().to_string();
-        let yaml = input::read_to_string(&directory.plan())
-            .map_err(|error| usage(format!("{file}: {error}")))?;
-        let (yaml, notes) = migrate_plan(&file, yaml)?;
+        let SavedPlan { yaml, notes } = SavedPlan::read(&directory)?;
         let imaging =
             images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
         let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
@@ -66,18 +64,6 @@ impl RecordedRun {
     pub fn symptom(&self) -> Symptom {
         self.record.as_ref().map_or(Symptom::Anything, rate::symptom_of)
     }
-}
-
-/// Returns a saved plan in today's format, and notes on what it lacks now. If it needs no change, it keeps
-/// its text, so that an error points at the right line.
-fn migrate_plan(file: &str, yaml: String) -> anyhow::Result<(String, Vec<String>)> {
-    let (saved, _) = splitbrain_config::parse::<Json>(file, &yaml)?;
-    let mut plan = saved.clone();
-    let notes = migrate::plan(&mut plan)
-        .map_err(|removed| usage(format!("cannot replay {file}: {removed}")))?;
-
-    let yaml = if plan == saved { yaml } else { splitbrain_config::write(&plan, &[]) };
-    Ok((yaml, notes))
 }
 
 /// Returns the run directory that `path` and `only` refer to, after checking that it has a plan.

@@ -14,7 +14,7 @@ use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Cause, Diagnostic, Event, EventRecord, RunRecord, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_results::summary;
+use splitbrain_results::{plan, summary};
 use splitbrain_runner::VERSION;
 use splitbrain_runner::evaluate::{read_events, read_history};
 
@@ -109,7 +109,15 @@ pub(super) fn rejudge_run(path: &Path, args: &Args) -> Result<Option<CheckedRun>
             eprint(&format!("note: {} {note}", run.name));
             run
         }
-        _ => run,
+        Some(_) => run,
+        // Without the recorded result, nothing shows that a removed requirement was met.
+        None => match plan::lost_requirement(&RunDirectory::at(path)) {
+            Some(why) if run.result == RunResult::Pass => {
+                eprint(&format!("note: {why}"));
+                RunRecord { result: RunResult::Undecided, why, ..run }
+            }
+            _ => run,
+        },
     };
     summary.runs.retain(|other| other.name != run.name);
     summary.runs.push(run.clone());

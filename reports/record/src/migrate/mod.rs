@@ -19,7 +19,7 @@ use serde_json::Value as Json;
 pub use self::campaign_7::log_of_suite_part;
 pub use self::format_4::history;
 pub use self::outline::{Outline, OutlineRun};
-pub use self::plan::{RemovedFeature, plan};
+pub use self::plan::{RemovedFeature, plan, remove_requirements};
 
 /// The oldest version of `summary.json` that we can convert. Of an older one, we only read the
 /// [`Outline`].

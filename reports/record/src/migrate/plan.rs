@@ -26,30 +26,41 @@ pub fn plan(plan: &mut Json) -> Result<Vec<String>, RemovedFeature> {
         });
     }
 
-    let mut notes = Vec::new();
-    if remove(plan, "tests/*/require").is_some() {
-        notes.push("`require` has been removed, so the replay does not check it".to_string());
+    let mut has_cut_off_exits = false;
+    for path in ["tests/*/target", "tests/*/control"] {
+        each(plan, path, &mut |json| target(json, &mut has_cut_off_exits));
+    }
+    if has_cut_off_exits {
+        return Err(RemovedFeature {
+            feature: "`exits-by-design.cut-off` (exits that only a node that is cut off may make)",
+            help: "to allow those exits under every fault, make them the value of `exits-by-design`",
+        });
     }
 
-    each(plan, "tests/*/target", &mut target);
-    each(plan, "tests/*/control", &mut target);
     for path in ["expect/*", "stop/*", "may-break/*", "known/*/symptoms/*"] {
         anomaly(plan, &format!("tests/*/{path}"));
     }
-    Ok(notes)
+    Ok(remove_requirements(plan))
 }
 
-fn target(target: &mut Json) {
-    each(target, "services/*", &mut self::target);
-    each(target, "sidecars/*", &mut self::target);
+/// Removes the requirements that we can no longer check from a plan, and returns a note on each.
+pub fn remove_requirements(plan: &mut Json) -> Vec<String> {
+    let removed = remove(plan, "tests/*/require");
+    removed.iter().map(|_| "`require` has been removed, so it is not checked".to_string()).collect()
+}
+
+fn target(json: &mut Json, has_cut_off_exits: &mut bool) {
+    for path in ["services/*", "sidecars/*"] {
+        each(json, path, &mut |inner| target(inner, has_cut_off_exits));
+    }
 
     // If a test tolerated these bugs, its own `known` has a copy.
-    remove(target, "explore/known");
+    remove(json, "explore/known");
 
-    // The exits used to be listed by the fault that allows them.
-    each(target, "exits-by-design", &mut |exits| {
-        if let Json::Object(by_fault) = exits {
-            *exits = by_fault.values().filter_map(Json::as_array).flatten().cloned().collect();
-        }
-    });
+    // The exits were listed by fault. Today's list applies under every fault, so it could excuse a
+    // crash that the run had recorded. A stop after a disk error needs no entry.
+    if json["exits-by-design"].is_object() {
+        let exits = remove(json, "exits-by-design").unwrap_or_default();
+        *has_cut_off_exits |= exits["cut-off"].as_array().is_some_and(|exits| !exits.is_empty());
+    }
 }
