@@ -11,7 +11,7 @@ fn killed_until_the_end(nodes: u16) -> Toy {
 
 #[test]
 fn writes_that_are_dropped_only_after_the_planned_duration_are_lost() {
-    killed_until_the_end(1).flaw("drops-after-restart").ends(FAIL, &["lost"]);
+    killed_until_the_end(1).flaw("drops-after-restart").fails_for("lost-write");
 }
 
 #[test]
@@ -20,7 +20,7 @@ fn a_write_to_a_retired_key_must_take_effect() {
     for workload in ["register", "counter"] {
         let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
 
-        toy.flaw("drops-rewrites=(r|num).-[1-9]").ends(FAIL, &["lost"]);
+        toy.flaw("drops-rewrites=(r|num).-[1-9]").fails_for("lost-write");
     }
 }
 
@@ -28,7 +28,7 @@ fn a_write_to_a_retired_key_must_take_effect() {
 fn one_stale_read_of_the_audit_fails_a_linearizable_store() {
     let toy = Toy::new().workload("register").flaw("stale-once-in-audit");
 
-    toy.ends(FAIL, &["lost"]);
+    toy.fails_for("stale-read");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
 fn an_append_of_the_audit_must_keep_the_older_elements() {
     let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
 
-    toy.ends(FAIL, &["lost"]);
+    toy.fails_for("lost-write");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn one_element_that_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("{ set: { by-key: true } }")
         .flaw("renames-entry=8")
-        .ends(FAIL, &["lost"]);
+        .fails_for("lost-write");
 }
 
 /// Returns a store that hides one set element, or one register that the workload writes once and
@@ -163,7 +163,7 @@ fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
 fn a_compare_and_set_of_the_audit_must_take_effect() {
     let toy = Toy::new().workload("{ register: { compare-and-sets: 50 } }");
 
-    toy.flaw("drops-in-audit=compare-and-set").ends(FAIL, &["lost"]);
+    toy.flaw("drops-in-audit=compare-and-set").fails_for("lost-write");
 }
 
 #[test]

@@ -133,6 +133,20 @@ impl Toy {
         ends(directory.path(), &self.write_to(directory), code, expected)
     }
 
+    /// Asserts that the run fails, and that `symptom` is among the findings that fail it.
+    #[track_caller]
+    pub(crate) fn fails_for(self, symptom: &str) {
+        let directory = tempfile::tempdir().unwrap();
+        self.ends_in(&directory, FAIL, &[]);
+
+        let summary =
+            fs::read_to_string(directory.path().join("runs/latest/summary.json")).unwrap();
+        let suite: splitbrain_record::SuiteRecord = serde_json::from_str(&summary).unwrap();
+        let failures = suite.runs[0].workloads().flat_map(splitbrain_record::RunRecord::failures);
+        let symptoms: Vec<String> = failures.map(|finding| finding.symptom.to_string()).collect();
+        assert!(symptoms.iter().any(|found| found == symptom), "it failed for {symptoms:?}");
+    }
+
     /// Writes the store's programs into a directory, and returns the suite.
     pub(crate) fn write_to(self, directory: &tempfile::TempDir) -> String {
         // We put the flaws into the script, because braces in a command line would be read as

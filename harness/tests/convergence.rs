@@ -177,6 +177,9 @@ fn init_sees_that_all_nodes_lead() {
     splitbrain(&[&["init", "--run", &run, "--status", "GET /status"], &requests[..]].concat());
     splitbrain(&["validate", "suite.yaml"]);
     let suite = fs::read_to_string(directory.path().join("suite.yaml")).unwrap();
-    assert!(suite.contains("leaders: many") && suite.contains("consistency: eventual"), "{suite}");
+    assert!(
+        suite.contains("leaders: many") && suite.contains("# consistency: eventual"),
+        "{suite}"
+    );
     assert!(!suite.contains("role:"), "{suite}");
 }

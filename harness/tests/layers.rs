@@ -10,7 +10,10 @@ use crate::architecture::sources;
 /// Each crate's top-level modules, highest layer first. Modules in the same layer must not import
 /// each other.
 const LAYERS: [(&str, &[&str]); 3] = [
-    ("harness/runner", &["probe", "batch", "pool", "run", "images", "evaluate panics suite"]),
+    (
+        "harness/runner",
+        &["probe", "batch", "pool", "run", "images inputs", "evaluate panics suite"],
+    ),
     (
         "workloads/checker",
         &[

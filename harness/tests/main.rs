@@ -38,6 +38,7 @@ mod groups;
 mod installer;
 mod isolation;
 mod key_reference;
+mod known_bugs;
 mod layers;
 mod load;
 mod missed_steps;

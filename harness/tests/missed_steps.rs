@@ -36,6 +36,6 @@ fn generated_steps_do_not_each_wait_for_a_dead_cluster() {
     with_steps(&format!("[{{ repeat: 3, faults: [{kill}] }}]"))
         .flaw("dead-after-restart=no-quorum")
         .target("timeouts: { settle: 4s }")
-        .run("optional-faults: true")
+        .run("evidence: any-fault")
         .ends(FAIL, &["gate serving", "the load had ended"]);
 }

@@ -57,5 +57,5 @@ fn an_exit_on_the_healed_disk_is_a_crash() {
 #[ignore = "long"]
 fn a_node_that_ignores_the_error_loses_writes() {
     needs!(Fuse);
-    after_failed_sync("ignore").ends(FAIL, &["lost"]);
+    after_failed_sync("ignore").fails_for("lost-write");
 }

@@ -18,7 +18,7 @@ fn suite(toy: Toy, rest: &str) -> tempfile::TempDir {
 fn a_store_that_refuses_writes_after_the_final_restart_fails() {
     let toy = Toy::new().flaw("read-only-after-restart").target("survives: kill");
     toy.target("timeouts: { settle: 2s }")
-        .ends(FAIL, &["after the final restart of all nodes, a key accepted no write"]);
+        .ends(FAIL, &["after the final restart of all nodes, no key accepted a write"]);
 }
 
 #[test]

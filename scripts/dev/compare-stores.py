@@ -36,7 +36,7 @@ def suite(store):
     """Returns a suite without tests, whose target has none of our safe settings, exceptions and known bugs."""
     name, _, version = store.partition("@")
     explore = {"set": None, "guarantees": [OTHER_GUARANTEES.get(name, GUARANTEE)]}
-    target = {"like": name, "explore": explore, "known": None}
+    target = {"like": name, "explore": explore, "bugs": None}
     if version:
         target["set"] = {"version": version}
 

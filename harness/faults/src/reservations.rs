@@ -89,7 +89,7 @@ pub(super) struct Claim {
     /// that the node is running.
     interrupts_call: bool,
     destroys_data: bool,
-    is_drawn: bool,
+    is_optional: bool,
     /// `None` unless the fault starts at a fixed time.
     planned: Option<PlannedPeriod>,
 }
@@ -113,7 +113,7 @@ impl Claim {
             kills: needs.kills,
             interrupts_call: is_at_call && (needs.kills || needs.fails_call),
             destroys_data: needs.data.is_some_and(OnData::is_destructive),
-            is_drawn: fault.drawn,
+            is_optional: fault.optional,
             planned: fault.fixed_start().map(period),
         }
     }
@@ -133,7 +133,7 @@ impl Claim {
     /// Returns whether this fault has to wait for `holder` before it can hit `node`.
     fn waits_for(&self, holder: &Holder, node: NodeId) -> bool {
         // A mix guarantees that its faults run one after another, even if a heal is slow.
-        if self.is_drawn && self.is_planned_after(holder) {
+        if self.is_optional && self.is_planned_after(holder) {
             return true;
         }
 

@@ -62,11 +62,10 @@ pub struct Schedule {
     pub otherwise: Option<NodeId>,
     /// A name that other faults' triggers can use to refer to this fault.
     pub label: Option<String>,
-    /// Whether the fault was chosen at random from a mix; plans contain this key. Skipping a drawn
-    /// fault does not make the run undecided.
+    /// Whether the test can pass if this fault is skipped, as a fault from a `mix` may be; `false` by
+    /// default.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[schemars(skip)]
-    pub drawn: bool,
+    pub optional: bool,
 }
 
 /// The part of the cluster that must stay free of faults.
@@ -200,8 +199,8 @@ pub struct PlannedFault {
     pub otherwise: Option<NodeId>,
     /// See [`Schedule::label`].
     pub label: Option<String>,
-    /// See [`Schedule::drawn`].
-    pub drawn: bool,
+    /// See [`Schedule::optional`].
+    pub optional: bool,
 }
 
 /// When a planned fault starts. Times are measured from when the load starts.
@@ -286,7 +285,7 @@ impl PlannedFault {
             follow: None,
             otherwise: None,
             label: None,
-            drawn: false,
+            optional: false,
         }
     }
 

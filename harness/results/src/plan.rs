@@ -30,6 +30,21 @@ impl SavedPlan {
     }
 }
 
+/// Returns a suite's text, converted if it is a plan that an earlier build saved. Anything that we can't
+/// convert in full is left to the suite's parser to report.
+pub fn with_current_keys(file: &str, yaml: String) -> String {
+    if !yaml.starts_with("# splitbrain ") {
+        return yaml;
+    }
+    let Ok((saved, _)) = splitbrain_config::parse::<Json>(file, &yaml) else { return yaml };
+
+    let mut plan = saved.clone();
+    match migrate::plan(&mut plan) {
+        Ok(notes) if notes.is_empty() && plan != saved => splitbrain_config::write(&plan, &[]),
+        _ => yaml,
+    }
+}
+
 /// If a run's plan has a requirement that this build can't check, says so.
 pub fn lost_requirement(run: &RunDirectory) -> Option<String> {
     migrate::remove_requirements(&mut read_json(run).ok()?.1).pop()

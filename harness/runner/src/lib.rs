@@ -11,6 +11,7 @@
 pub mod batch;
 pub mod evaluate;
 pub mod images;
+pub mod inputs;
 pub mod panics;
 pub mod pool;
 pub mod probe;

@@ -14,8 +14,8 @@ use splitbrain_config::from_json;
 use splitbrain_config::usage::usage;
 use splitbrain_history::level::Conflicts;
 use splitbrain_history::operation::{Capability, OpKind, Reason};
-use splitbrain_record::{Diagnostic, Expect, KnownBug, Purpose};
-use splitbrain_runner::batch::inputs;
+use splitbrain_record::{Diagnostic, Expect, KnownBug, Purpose, RequiredEvidence};
+use splitbrain_runner::inputs;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::probe::cluster::refusal_of_keys;
 use splitbrain_runner::suite::gates::Gates;
@@ -47,6 +47,8 @@ pub struct Given {
     pub skip: BTreeMap<String, String>,
     /// The suite's `known`.
     pub known: Vec<KnownBug>,
+    /// The suite's `accept-bugs`.
+    pub accepts_bugs: bool,
 }
 
 /// A store under test.
@@ -183,7 +185,9 @@ impl Subject {
 
     /// Adds the known bugs that name this standard `test` to its `plan`. Every plan already has the others.
     pub(crate) fn add_known_bugs(&self, test: &str, plan: &mut PlannedRun) {
-        let all = self.given.known.iter().chain(&self.variants[0].description.general.known);
+        plan.test = Some(test.to_string());
+        let of_target = self.variants[0].description.tolerated_bugs(self.given.accepts_bugs);
+        let all = self.given.known.iter().chain(&of_target);
         for bug in all.filter(|bug| bug.applies_to(test)) {
             if !plan.known.contains(bug) {
                 plan.known.push(bug.clone());
@@ -205,7 +209,13 @@ impl Subject {
             let settings = base.target.all_settings();
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
-            let test = (load, inputs::hash_test(base), &base.known, &self.given.known);
+            let test = (
+                load,
+                inputs::hash_test(base),
+                &base.known,
+                &self.given.known,
+                self.given.accepts_bugs,
+            );
             let levels = (base.consistency, &base.levels);
             variants.push((description, settings, levels, sizes, test, upgrade));
         }
@@ -259,11 +269,6 @@ impl Subject {
         base.target.nodes = sizes[0];
 
         base.consistency = base.consistency.or(guarantee.consistency);
-        // We assume that a store without a single leader only guarantees eventual consistency.
-        let defaults_to_eventual = !self.given.is_suite && !description.general.leaders.is_one();
-        if defaults_to_eventual && base.consistency.is_none() {
-            base.consistency = Some("eventual".parse().expect("this is a level"));
-        }
 
         // Counters, locks and logs have no levels to choose from, and are checked at the strongest.
         if !self.given.is_suite {
@@ -455,12 +460,11 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         purpose: Purpose::Test,
         faults: Vec::new(),
         in_order: false,
-        optional_faults: true,
+        evidence: RequiredEvidence::AnyFault,
         gates: Gates::default(),
         liveness: None,
         progress: false,
         backup: None,
-        any_of: None,
         stop: Stop::AfterFaults,
         expect: Expect::Pass,
         may_break: Vec::new(),

@@ -66,6 +66,6 @@ fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure>
     }
 
     let (mut suite, _) = sources::load_one(Some(path), None)?;
-    let target = suite.target.or(suite.tests.swap_remove(0).target);
+    let target = suite.target.or_else(|| suite.tests.swap_remove(0).target);
     Ok(target.expect("every run of a valid suite has a target"))
 }

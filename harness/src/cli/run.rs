@@ -68,6 +68,9 @@ pub(super) struct Args {
     /// Pass even if the `machine`, or a missing `failover`, ruled out some standard tests
     #[arg(long, value_name = "OBSTACLE", value_delimiter = ',', help_heading = "Run")]
     waive: Vec<Waiver>,
+    /// Tolerate the bugs that the target lists for the release under test
+    #[arg(long, conflicts_with = "urls", help_heading = "Run")]
+    accept_bugs: bool,
     /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED", help_heading = "Run")]
     seed: Option<Seed>,
@@ -207,6 +210,7 @@ fn prepare(
     // The alternatives are other settings that we can try if a run fails.
     let (mut suite, alternatives) =
         settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
+    suite.accept_bugs |= args.accept_bugs;
     let has_standard_tests = suite.has_standard_tests();
     let standard = prepare_standard(args, &mut suite, pool, kinds)?;
     if !args.is_standard() && !has_standard_tests {

@@ -192,7 +192,9 @@ fn read(path: &Path, kinds: &KnownTargets) -> Result<SuiteText, Failure> {
     } else if is_target(path, kinds) {
         suite_for_target(path, kinds)
     } else {
-        Ok(SuiteText { name: path.display().to_string(), text: read_file(path)?, version: None })
+        let name = path.display().to_string();
+        let text = splitbrain_results::plan::with_current_keys(&name, read_file(path)?);
+        Ok(SuiteText { name, text, version: None })
     }
 }
 

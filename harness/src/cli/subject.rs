@@ -34,10 +34,13 @@ pub(super) struct SubjectArgs {
     /// Override a store setting, such as nodes=5; see `splitbrain list targets`
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<Assignment>,
-    /// Consistency level that the store guarantees; by default the target's level. If it declares none:
-    /// the strongest, or `eventual` without a single leader
+    /// Consistency level that the store guarantees; by default the target's level, or else the
+    /// strongest
     #[arg(long, value_name = "LEVEL")]
     consistency: Option<Level>,
+    /// Tolerate the bugs that the target lists for the release under test
+    #[arg(long)]
+    accept_bugs: bool,
 
     #[command(flatten)]
     upgrade: UpgradeArgs,
@@ -85,6 +88,7 @@ impl SubjectArgs {
             commands: None,
             set: Vec::new(),
             consistency: None,
+            accept_bugs: false,
             upgrade: UpgradeArgs::default(),
         }
     }
@@ -119,6 +123,7 @@ impl SubjectArgs {
             settings: names(&self.set),
             skip: suite.skip,
             known: suite.known,
+            accepts_bugs: suite.accept_bugs,
         };
         Ok((self.upgrade.apply(Subject::new(plan, given, kinds)?)?, seed))
     }
@@ -133,6 +138,7 @@ impl SubjectArgs {
     fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
         suite.consistency = self.consistency.or(suite.consistency);
+        suite.accept_bugs |= self.accept_bugs;
         for run in &mut suite.tests {
             run.consistency = self.consistency.or(run.consistency);
             run.levels.retain(|_, _| self.consistency.is_none());
@@ -154,13 +160,17 @@ pub(super) fn for_standard_suite(
 ) -> Result<Subject, Failure> {
     let mut settings = names(set);
     let skip = suite.skip.clone();
-    let known = suite.known.clone();
+    let (known, accepts_bugs) = (suite.known.clone(), suite.accept_bugs);
 
     // The user's commands are the only way to test an application or an embedded database.
     let with_commands = suite.tests.first().filter(|first| first.workload.is_commands());
     if let Some(test) = suite.baseline().or(with_commands.cloned()) {
         let plan = sources::plan_one(&Suite { tests: vec![test], ..suite.clone() }, Seed(0), None)?;
-        return Ok(Subject::new(plan, Given { is_suite: true, settings, skip, known }, kinds)?);
+        return Ok(Subject::new(
+            plan,
+            Given { is_suite: true, settings, skip, known, accepts_bugs },
+            kinds,
+        )?);
     }
 
     let Some(target) = &suite.target else {
@@ -174,7 +184,7 @@ pub(super) fn for_standard_suite(
     }
 
     let plan = sources::plan_one(&Suite { tests: Vec::new(), ..suite.clone() }, Seed(0), None)?;
-    Ok(Subject::new(plan, Given { is_suite: false, settings, skip, known }, kinds)?)
+    Ok(Subject::new(plan, Given { is_suite: false, settings, skip, known, accepts_bugs }, kinds)?)
 }
 
 /// Returns `suite` with its standard tests written out, if it has any.

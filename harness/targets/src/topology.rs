@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -85,21 +86,29 @@ impl Endpoints {
         self.logged_before.lock().last().copied().unwrap_or_default()
     }
 
-    /// Returns the logs' lengths at one of the process's starts, numbered from 1.
-    pub fn log_offsets_at(&self, start: usize) -> [u64; 2] {
-        self.logged_before.lock().get(start.saturating_sub(1)).copied().unwrap_or_default()
+    /// Returns the part of each log that one of the process's starts wrote, numbered from 1.
+    pub fn log_ranges(&self, start: usize) -> [Range<u64>; 2] {
+        let starts = self.logged_before.lock();
+        let from = starts.get(start.saturating_sub(1)).copied().unwrap_or_default();
+        let to = starts.get(start).copied().unwrap_or([u64::MAX; 2]);
+        [from[0]..to[0], from[1]..to[1]]
+    }
+
+    /// Returns which start, numbered from 1, wrote an offset in the log with this index. Returns `None` if
+    /// we didn't start the process.
+    pub fn start_at(&self, log: usize, offset: u64) -> Option<usize> {
+        let starts = self.logged_before.lock();
+        (!starts.is_empty()).then(|| starts.partition_point(|start| start[log] <= offset).max(1))
     }
 
     /// Returns which of the process's starts, numbered from 1, were followed by `text` in its log.
     pub fn starts_that_logged(&self, text: &str) -> BTreeSet<usize> {
-        let starts = self.logged_before.lock().clone();
-
         let mut found = BTreeSet::new();
         for (index, log) in LOGS.iter().enumerate() {
             let mut offset = 0;
             for line in logs::byte_lines(&self.folder.join(log), 0) {
                 if memchr::memmem::find(&line, text.as_bytes()).is_some() {
-                    found.insert(starts.partition_point(|start| start[index] <= offset).max(1));
+                    found.insert(self.start_at(index, offset).unwrap_or(1));
                 }
                 offset += line.len() as u64;
             }

@@ -7,30 +7,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_history::{History, Micros};
+use splitbrain_history::{Header, History, Kind, Micros, Operations};
 use splitbrain_record::{
-    Activity, Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution,
-    ExitCause, FaultClass, FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange,
-    RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit, units,
+    Activity, Assertion, Backup, Cause, Check, CommandKind, Convergence, Event, EventRecord,
+    Excuse, Execution, ExitCause, FaultClass, FaultRecord, Finding, LiveCheckRecord, Outcome,
+    Phase, ProcessChange, Proof, RegionsRecord, RunRecord, RunSetup, Settling, UserCheckRecord,
+    WorkerExit,
 };
 
 use crate::checks::network::Network;
+use crate::excuses;
+use crate::findings::context::Context;
+use crate::findings::crashes::{self, Crash, Sign};
 use crate::measure::doubt::Doubt;
 use crate::measure::groups::Groups;
-use crate::measure::members::members_at;
 use crate::measure::starvation::Starvation;
 use crate::measure::{END, Window, convergence};
-
-/// A crash in a node or one of its worker processes.
-pub(crate) struct Crash {
-    pub node: NodeId,
-    /// When it crashed, or `None` if only the node's log shows the crash.
-    pub at: Option<Micros>,
-    /// How many times the node had been started, or `None` if only its log shows the crash.
-    pub start: Option<usize>,
-    /// A description, such as "n1 exit code 2".
-    pub what: String,
-}
 
 /// The recorded facts about one run. Optional fields are `None` if the run didn't get that far.
 pub(crate) struct Facts<'a> {
@@ -41,8 +33,10 @@ pub(crate) struct Facts<'a> {
     pub shed: u64,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
-    /// The crashes seen as process exits, followed by the crashes seen in logs.
+    /// The exits that were crashes, and the log lines that may be.
     pub crashes: Vec<Crash>,
+    /// A finding for each distinct crash.
+    pub crashes_found: Vec<Finding>,
     /// The nodes that crashed and were not restarted.
     pub down: BTreeSet<NodeId>,
     /// The first exit during or after the load that we can't classify as a crash or not.
@@ -96,6 +90,7 @@ impl<'a> Facts<'a> {
         if run.error.is_some() && run.load.is_none() {
             run.crashes.clear();
         }
+        run.crashes_found = crashes::describe(&run.crashes, &run.context());
         Some(run)
     }
 
@@ -109,6 +104,7 @@ impl<'a> Facts<'a> {
             shed: 0,
             faults: Vec::new(),
             crashes: Vec::new(),
+            crashes_found: Vec::new(),
             down: BTreeSet::new(),
             doubtful_exit: None,
             overdue_stop: None,
@@ -158,8 +154,10 @@ impl<'a> Facts<'a> {
             }
             Event::WorkerExited { node, exit, .. } => self.note_worker(*node, record.us, exit),
             Event::StopOverdue { node } => _ = self.overdue_stop.get_or_insert(*node),
-            Event::CrashLogged { node, line } => {
-                self.note_crash(*node, None, format!("{node} logged: {line}"));
+            Event::CrashLogged { node, start, line, frames, is_listed } => {
+                let sign =
+                    Sign::Log { line: line.clone(), frames: frames.clone(), is_listed: *is_listed };
+                self.note_crash(Crash { node: *node, start: *start, at: record.us, sign });
             }
 
             Event::Settling(settling) => self.settling = Some(settling),
@@ -202,7 +200,7 @@ impl<'a> Facts<'a> {
             ExitCause::Crash => {
                 let when =
                     if self.is_restarted { " after the final restart of all nodes" } else { "" };
-                self.note_crash(node, Some(at), format!("{node} {status}{when}"));
+                self.note_fatal_exit(node, at, format!("{node} {status}{when}"));
                 self.down.insert(node);
             }
             ExitCause::Environment => {
@@ -215,22 +213,34 @@ impl<'a> Facts<'a> {
     }
 
     /// Records a crash, unless a machine problem already disrupted the run and may have caused it.
-    fn note_crash(&mut self, node: NodeId, at: Option<Micros>, what: String) {
+    fn note_crash(&mut self, crash: Crash) {
         if self.error.is_none() {
-            let start = at.and(self.starts.get(&node).copied());
-            self.crashes.push(Crash { node, at, start, what });
+            self.crashes.push(crash);
         }
+    }
+
+    fn note_fatal_exit(&mut self, node: NodeId, at: Micros, what: String) {
+        let start = self.starts.get(&node).copied();
+        self.note_crash(Crash { node, start, at, sign: Sign::Exit(what) });
     }
 
     fn note_worker(&mut self, node: NodeId, at: Micros, exit: &WorkerExit) {
         let status = match exit {
             WorkerExit::Crashed(status) => {
-                return self.note_crash(node, Some(at), format!("a worker of {node} {status}"));
+                return self.note_fatal_exit(node, at, format!("a worker of {node} {status}"));
             }
             // A startup script may keep restarting its server until the other nodes are up.
             _ if self.load.is_none() => return,
             WorkerExit::Failed(status) => status,
             WorkerExit::Unknown => "an unknown status",
+            WorkerExit::Hidden if self.setup.has_crash_strings => return,
+            WorkerExit::Hidden => {
+                self.doubtful_exit.get_or_insert(format!(
+                    "a worker of {node} exited, and this kernel hides whether it crashed; use Linux \
+                     6.15 or later, or add to `crash` what the store logs when a worker dies"
+                ));
+                return;
+            }
         };
         self.doubtful_exit.get_or_insert(format!(
             "the server of {node} exited with {status} behind its supervisor; start it directly \
@@ -271,19 +281,40 @@ impl<'a> Facts<'a> {
         classes
     }
 
-    /// Returns the nodes that are down after a tolerated crash.
+    pub(crate) fn context(&self) -> Context<'_> {
+        Context { setup: self.setup, events: self.events, faults: &self.faults, down: &self.down }
+    }
+
+    /// Returns a record that has only these findings and checks, each with its excuse.
+    pub(crate) fn excused(&self, findings: Vec<Finding>, checks: Vec<Check>) -> RunRecord {
+        excuses::apply_alone(RunRecord { findings, checks, ..RunRecord::new(self.setup) })
+    }
+
+    /// Returns the nodes that are down after a tolerated crash. A canary's crash doesn't count, because
+    /// the canary is meant to show it.
     pub(crate) fn tolerably_down(&self) -> BTreeSet<NodeId> {
-        &self.down & &crate::tolerated::expectation(self, &[]).may_crash
+        if self.down.is_empty() {
+            return BTreeSet::new();
+        }
+
+        let mut crashes = self.excused(self.crashes_found.clone(), Vec::new()).findings;
+        let is_tolerated = |crash: &Finding| {
+            crash.excuse.is_some_and(|excuse| excuse.allows_pass() && excuse != Excuse::Canary)
+        };
+        let mut nodes: BTreeSet<NodeId> =
+            crashes.iter().flat_map(|crash| crash.nodes.clone()).collect();
+        crashes.retain(|crash| !is_tolerated(crash));
+        nodes.retain(|node| {
+            self.down.contains(node) && crashes.iter().all(|crash| !crash.nodes.contains(node))
+        });
+        nodes
     }
 
     /// Returns the *retired* nodes: nodes that are down after a tolerated crash, where we can judge
-    /// the rest of the cluster without them. This requires a live majority and a single leader,
-    /// since otherwise a retired node might have held a write's only copy.
+    /// the rest of the cluster without them.
     pub(crate) fn retired(&self) -> BTreeSet<NodeId> {
         let down = self.tolerably_down();
-        let has_majority =
-            2 * down.len() < members_at(self.setup.target.nodes, self.events, END).len();
-        if has_majority && self.setup.leaders.is_one() { down } else { BTreeSet::new() }
+        if self.context().can_do_without(&down) { down } else { BTreeSet::new() }
     }
 
     /// Returns the load period, which is empty if the load never started.
@@ -342,25 +373,9 @@ impl<'a> Facts<'a> {
         Window { from, to: self.events.last().map_or(from, |record| record.us) }
     }
 
-    /// Like [`Facts::too_late`], for a limit that was already extended by the starved time. That is
-    /// enough for one node. In a cluster, overload also makes the nodes' own timers expire, so that
-    /// they may hold one election after another.
-    pub(crate) fn too_late_despite_extension(&self, what: &str, wait: Window) -> Outcome {
-        if self.setup.target.nodes > 1 { self.too_late(what, wait) } else { self.too_slow(what) }
-    }
-
-    /// Returns the outcome for a time limit that the store missed during `wait`.
-    pub(crate) fn too_late(&self, what: &str, wait: Window) -> Outcome {
-        let starvation = Starvation::from_events(self.events, Micros(0));
-        let Some(starved) = starvation.explains(wait) else { return self.too_slow(what) };
-
-        let starved = units::duration(starved);
-        self.unknown(Cause::Overload, &format!("{what}, but {} for {starved}", starvation.cause()))
-    }
-
     /// Returns the outcome for a missed limit. This only counts against the store if its setup
     /// worked.
-    pub(crate) fn too_slow(&self, what: &str) -> Outcome {
+    pub(crate) fn too_slow(&self, proof: Proof) -> Outcome {
         if let Some(problem) = self.setup_problem() {
             return Outcome::Unknown(Cause::Setup, problem);
         }
@@ -369,9 +384,20 @@ impl<'a> Facts<'a> {
         let must_work = self.setup.guarantees_progress && down == self.retired();
         if !down.is_empty() && !must_work {
             let nodes = down.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+            let what = proof.summary;
             let why = format!("{what}, but the store does not guarantee to work without {nodes}");
             return Outcome::Unknown(Cause::NoResponse, why);
         }
-        Outcome::broken(what)
+        Outcome::Broken(proof)
     }
+}
+
+/// Answers a question that does not depend on the history.
+pub(crate) fn with_facts<T: Default>(
+    events: &[EventRecord],
+    question: impl Fn(&Facts<'_>) -> T,
+) -> T {
+    let header = Header::new(Kind::Register, 0);
+    let history = History { header, operations: Operations::in_order(Vec::new()), complete: false };
+    Facts::collect(events, &history).map(|run| question(&run)).unwrap_or_default()
 }

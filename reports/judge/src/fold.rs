@@ -1,39 +1,43 @@
 //! The single rule that turns a run's checks into its result. Nothing changes the result
 //! afterwards. The first step that applies wins:
 //!
-//! 1. If a check is broken and we didn't expect that, the run fails.
-//! 2. If a required check is unknown, its cause sets the result, usually undecided.
+//! 1. If a check is broken and has no excuse, the run fails.
+//! 2. If any other check is not accepted, its cause sets the result, usually undecided.
 //! 3. If a canary's expected symptom is missing, the run fails.
 //! 4. Otherwise, the run passes.
 //!
 //! For example, a run with a lost write fails even if one of its faults had no effect. Without the
 //! lost write, the same run would be undecided.
 
-use splitbrain_record::{Cause, Check, CheckName, Expectation, RunRecord, RunResult, Symptom};
+use splitbrain_record::{Cause, Check, CheckName, Finding, RunRecord, RunResult, Symptom};
+
+use crate::wording;
 
 /// The step of the rule that decided a run.
 enum Decision<'a> {
     Broken(&'a Check),
     Unknown(&'a Check, Cause),
-    Missing(&'a Symptom),
+    Missing(Symptom),
     Passed,
 }
 
 /// Applies the rule in `docs/reference/results.md`.
-fn fold<'a>(checks: &'a [Check], expectation: &'a Expectation) -> Decision<'a> {
+fn fold(run: &RunRecord) -> Decision<'_> {
     // Users know their own checks best, so we name those first.
-    let broken =
-        checks.iter().filter(|check| check.outcome.is_broken() && !expectation.accepts(check));
+    let broken = run.checks.iter().filter(|check| check.is_failure());
     if let Some(check) = broken.min_by_key(|check| !check.name.is_user_defined()) {
         return Decision::Broken(check);
     }
 
-    // If an expected symptom is missing, any unknown check could be hiding it, so no check is
-    // optional.
-    let shown: Vec<Symptom> = checks.iter().flat_map(Check::symptoms).collect();
-    let missing = expectation.must_break.iter().find(|symptom| !shown.contains(symptom));
-    let required = checks.iter().filter(|check| missing.is_some() || !expectation.accepts(check));
-    let unknown = required.filter_map(|check| Some((check, check.outcome.cause()?)));
+    // If an expected symptom is missing, any unknown check could be hiding it, so none is waived.
+    let shown: Vec<Symptom> = run.checks.iter().flat_map(Check::symptoms).collect();
+    let missing = run.expect.symptom().filter(|symptom| !shown.contains(symptom));
+    let is_open =
+        |check: &&Check| !check.is_accepted() || (missing.is_some() && check.outcome.is_unknown());
+
+    // A broken check is only open if our own instruments may have broken it.
+    let open = run.checks.iter().filter(is_open);
+    let unknown = open.map(|check| (check, check.outcome.cause().unwrap_or(Cause::FaultMissed)));
     if let Some((check, cause)) = unknown.min_by_key(|(_, cause)| *cause) {
         return Decision::Unknown(check, cause);
     }
@@ -41,18 +45,21 @@ fn fold<'a>(checks: &'a [Check], expectation: &'a Expectation) -> Decision<'a> {
     missing.map_or(Decision::Passed, Decision::Missing)
 }
 
-/// Fills in a record's result from its checks and its expectation.
+/// Fills in a record's result from its checks and their excuses.
 pub(crate) fn decided(record: RunRecord) -> RunRecord {
-    let (result, why) = match fold(&record.checks, &record.expectation) {
-        Decision::Broken(check) => (RunResult::Fail, why_broken(check, &record.expectation)),
+    let (result, why) = match fold(&record) {
+        Decision::Broken(check) => (RunResult::Fail, why_broken(check, &record)),
+        Decision::Unknown(check, cause) if check.outcome.is_broken() => {
+            (cause.result(), why_artifact(check, &record.findings))
+        }
         Decision::Unknown(check, cause) => (cause.result(), why_unknown(check, cause)),
-        Decision::Missing(symptom) => (RunResult::Fail, why_missing(symptom, &record)),
+        Decision::Missing(symptom) => (RunResult::Fail, why_missing(&symptom, &record)),
         Decision::Passed => (RunResult::Pass, why_passed(&record)),
     };
     RunRecord { result, why, ..record }
 }
 
-fn why_broken(check: &Check, expectation: &Expectation) -> String {
+fn why_broken(check: &Check, run: &RunRecord) -> String {
     let Check { name, rule, outcome, .. } = check;
     match name {
         CheckName::Assertion(message) => {
@@ -65,12 +72,22 @@ fn why_broken(check: &Check, expectation: &Expectation) -> String {
         }
         _ => {}
     }
-    if expectation.must_break.is_empty() {
-        return outcome.text().to_string();
-    }
+    let Some(expected) = run.expect.symptom() else { return outcome.text().to_string() };
 
-    let unexpected = list(&expectation.unexpected(check));
-    format!("expected {}, but not {unexpected}: {}", list(&expectation.must_break), outcome.text())
+    let unexpected = check.symptoms().into_iter().filter(|symptom| run.fails_for(symptom));
+    let unexpected =
+        wording::row(&unexpected.map(|symptom| symptom.to_string()).collect::<Vec<_>>());
+    format!("expected {expected}, but not {unexpected}: {}", outcome.text())
+}
+
+fn why_artifact(check: &Check, findings: &[Finding]) -> String {
+    let mut bugs = findings.iter().filter_map(|finding| finding.resembles.as_ref());
+    let how = bugs.find(|bug| bug.artifact).map(|bug| format!(": {}", bug.issue));
+    format!(
+        "{}, but Splitbrain may have caused that{}",
+        check.outcome.text(),
+        how.unwrap_or_default()
+    )
 }
 
 fn why_unknown(check: &Check, cause: Cause) -> String {
@@ -110,15 +127,16 @@ fn why_missing(symptom: &Symptom, record: &RunRecord) -> String {
 
 fn why_passed(record: &RunRecord) -> String {
     let known: Vec<_> = record.known_bugs_seen().into_iter().collect();
-    match record.expectation.must_break.first() {
+    match record.expect.symptom() {
+        None if known.is_empty()
+            && record.findings.iter().any(|finding| finding.provocation.is_none()) =>
+        {
+            "only the consequences of a known bug in another workload".to_string()
+        }
         None if !known.is_empty() => format!("only known bugs: {}", known.join(", ")),
         None if !record.commands.is_empty() => "every assertion and every gate held".to_string(),
         None => "every checker and every gate passed".to_string(),
         Some(Symptom::Check(name)) => format!("{name} failed, as predicted"),
         Some(symptom) => format!("found {symptom}, as predicted"),
     }
-}
-
-fn list<'a>(symptoms: impl IntoIterator<Item = &'a Symptom>) -> String {
-    super::wording::row(&symptoms.into_iter().map(Symptom::to_string).collect::<Vec<_>>())
 }

@@ -7,18 +7,18 @@
 use std::collections::BTreeSet;
 
 use consistency_checker::check::check_run;
+use splitbrain_history::History;
 use splitbrain_history::operation::NodeId;
-use splitbrain_history::{Header, History, Kind, Operations};
 use splitbrain_record::{
-    Cause, Check, CheckName, EventRecord, FaultRecord, Metric, Settling, StepId, Symptom,
+    Cause, Check, CheckName, EventRecord, Excuse, FaultRecord, Finding, Metric, RunRecord, StepId,
+    Symptom,
 };
 
-use crate::checks::{built_in, evidence};
-use crate::facts::Facts;
-use crate::measure::members::highest_member;
-use crate::measure::members::members_at;
-use crate::measure::serving::{self, Service};
-use crate::{checks, expectation, measure, measured_faults, tolerated};
+use crate::checks::effect::measured_faults;
+use crate::checks::{built_in, evidence, serving};
+use crate::facts::{Facts, with_facts};
+use crate::findings::describe;
+use crate::measure;
 
 /// Returns whether more load could decide a check, now that all faults have ended. Doesn't run any
 /// checkers.
@@ -44,11 +44,10 @@ pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
 /// into it.
 pub fn missed_steps(events: &[EventRecord], history: &History) -> BTreeSet<StepId> {
     let Some(run) = Facts::collect(events, history) else { return BTreeSet::new() };
-    let expectation = expectation::for_run(&run, &[]);
     let lacking = |faults: &[FaultRecord]| -> BTreeSet<CheckName> {
-        let mut checks = evidence::fault_checks(&run, faults);
+        let mut checks = run.excused(Vec::new(), evidence::fault_checks(&run, faults)).checks;
         // An unmet `until` is the store's doing, and not bad luck.
-        checks.retain(|check| !expectation.accepts(check) && check.name != CheckName::WaitsMet);
+        checks.retain(|check| !check.is_accepted() && check.name != CheckName::WaitsMet);
         checks.into_iter().map(|check| check.name).collect()
     };
 
@@ -69,15 +68,11 @@ pub fn has_broken_down(events: &[EventRecord], history: &History) -> bool {
     let Some(run) = Facts::collect(events, history) else { return false };
 
     let mut gates = built_in::came_back(&run);
-    if !run.down.is_empty() {
-        gates.extend(built_in::no_crash(&run));
-    }
+    gates.extend(built_in::no_crash(&run));
     if run.has_history() && !run.setup.needs_operator {
-        gates.push(checks::serving::gate(&run));
+        gates.extend(serving::gates(&run));
     }
-
-    let expectation = expectation::for_run(&run, &[]);
-    gates.iter().any(|gate| gate.outcome.is_broken() && !expectation.accepts(gate))
+    judged(&run, Vec::new(), gates).checks.iter().any(Check::is_failure)
 }
 
 /// Returns whether the store has an anomaly, has not settled or is not serving, unless a known bug
@@ -91,44 +86,43 @@ pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
         return true;
     }
 
-    let mut symptoms = Vec::new();
-    if matches!(run.settling, Some(Settling::Never { .. })) {
-        symptoms.push(Symptom::Check(CheckName::Settled));
-    }
-    let must_serve = !run.setup.needs_operator && run.setup.has_load_after_heal();
-    if must_serve && matches!(serving::judge_nodes(events, &history), Service::Failed(_)) {
-        symptoms.push(Symptom::Check(CheckName::Serving));
-    }
-    let judgements = check_run(&history).judgements;
-    for judgement in &judgements {
-        symptoms.extend(judgement.found.keys().copied().map(Symptom::Anomaly));
-    }
+    let anomalies = describe::anomalies(&check_run(&history).judgements, &history, &run.context());
+    let stalls = [built_in::unsettled(&run), serving::unserved_load(&run)].concat();
+    let record = judged(&run, anomalies, stalls);
 
-    let tolerated = tolerated::expectation(&run, &judgements);
-    symptoms.iter().any(|symptom| !tolerated.allows(symptom))
+    // A canary's damage must last too. A crash is past repair.
+    let is_new = |finding: &Finding| {
+        !matches!(finding.excuse, Some(Excuse::KnownBug | Excuse::KnownConsequence))
+    };
+    let mut damage = record
+        .findings
+        .iter()
+        .filter(|finding| finding.symptom != Symptom::Check(CheckName::NoCrash));
+    damage.any(is_new)
 }
 
 /// Returns whether the store failed to recover from a fault, unless a tolerated crash or a known
 /// bug explains it. If so, more load would prove nothing.
 pub fn has_failed_to_recover(events: &[EventRecord]) -> bool {
     with_facts(events, |run| {
-        let tolerated = tolerated::expectation(run, &[]);
-        built_in::came_back(run).iter().any(|check| !tolerated.accepts(check))
+        let checks = judged(run, Vec::new(), built_in::came_back(run)).checks;
+        checks.iter().any(|check| !check.is_accepted() || check.excuse == Some(Excuse::Canary))
     })
 }
 
-/// Returns the nodes that have crashed, in the order of their first crashes.
-pub fn crashed_nodes(events: &[EventRecord]) -> Vec<NodeId> {
+/// Returns whether a crash has failed the run.
+pub fn has_crashed(events: &[EventRecord]) -> bool {
     with_facts(events, |run| {
-        let mut seen = BTreeSet::new();
-        run.crashes.iter().map(|crash| crash.node).filter(|node| seen.insert(*node)).collect()
+        !run.setup.is_external && judged(run, Vec::new(), Vec::new()).failures().next().is_some()
     })
 }
 
-/// Returns which of a node's starts, counting from 1, was the first to crash. Returns `None` if only its
-/// log shows a crash.
-pub fn crashed_start(events: &[EventRecord], node: NodeId) -> Option<usize> {
-    with_facts(events, |run| run.crashes.iter().find(|crash| crash.node == node)?.start)
+/// Returns the processes that exited in a crash, each as a node and the number of its start.
+pub fn crashed_processes(events: &[EventRecord]) -> BTreeSet<(NodeId, Option<usize>)> {
+    with_facts(events, |run| {
+        let exits = run.crashes.iter().filter(|crash| crash.exited().is_some());
+        exits.map(|crash| (crash.node, crash.start)).collect()
+    })
 }
 
 /// Returns the nodes that are down after a tolerated crash.
@@ -142,22 +136,8 @@ pub fn retired_nodes(events: &[EventRecord]) -> BTreeSet<NodeId> {
     with_facts(events, |run| run.retired())
 }
 
-/// Updates a history's header, so that its client nodes are those that must serve the final reads.
-/// That includes new members, but neither former members nor retired nodes.
-pub fn final_header(events: &[EventRecord], initial: &Header) -> Header {
-    let members = members_at(initial.nodes, events, measure::END);
-    let mut header = Header { nodes: highest_member(initial.nodes, events), ..initial.clone() };
-
-    header
-        .without_clients
-        .extend(NodeId::first(header.nodes).filter(|node| !members.contains(node)));
-    header.without_clients.extend(retired_nodes(events));
-    header
-}
-
-/// Answers a question that does not depend on the history.
-fn with_facts<T: Default>(events: &[EventRecord], question: impl Fn(&Facts<'_>) -> T) -> T {
-    let header = Header::new(Kind::Register, 0);
-    let history = History { header, operations: Operations::in_order(Vec::new()), complete: false };
-    Facts::collect(events, &history).map(|run| question(&run)).unwrap_or_default()
+/// Returns a record with these anomalies and gates, and the run's crashes, each with its excuse.
+fn judged(run: &Facts<'_>, anomalies: Vec<Finding>, gates: Vec<Check>) -> RunRecord {
+    let stalls = describe::gates(&gates, &[], &run.context());
+    run.excused([anomalies, run.crashes_found.clone(), stalls].concat(), gates)
 }

@@ -25,6 +25,6 @@ pub fn was_overloaded(run: &RunRecord) -> bool {
 }
 
 fn causes_of_required_checks(workload: &RunRecord) -> impl Iterator<Item = Cause> {
-    let required = workload.checks.iter().filter(|check| !workload.expectation.accepts(check));
+    let required = workload.checks.iter().filter(|check| !check.is_accepted());
     required.filter_map(|check| check.outcome.cause())
 }

@@ -4,15 +4,21 @@
 //! not voters. The checkers are right to find nothing, but the user would draw the wrong conclusion
 //! from a bare PASS.
 
+use std::collections::BTreeSet;
+
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
-use splitbrain_record::FaultEnding;
-use splitbrain_record::{CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, units};
+use splitbrain_record::{
+    CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, Provocation, units,
+};
+use splitbrain_record::{FaultEnding, Finding};
 
 use crate::facts::Facts;
+use crate::findings::crashes::Sign;
+use crate::findings::template;
 use crate::measure::{Window, leaders, repeated_write};
-use crate::{tolerated, wording};
+use crate::wording;
 
 /// Returns the remarks on a run. Each is a sentence without a final period.
 pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
@@ -30,8 +36,10 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
         remarks.extend(repeated_write::explain(run.history, judgements));
     }
 
-    for node in tolerated::stopped_by_damage(run) {
-        let end = if run.down.contains(&node) { ", and stayed down" } else { "" };
+    let is_refusal = |crash: &&Finding| crash.provocation == Some(Provocation::DamagedData);
+    let refusals = run.crashes_found.iter().filter(is_refusal);
+    for node in refusals.flat_map(|crash| &crash.nodes).collect::<BTreeSet<_>>() {
+        let end = if run.down.contains(node) { ", and stayed down" } else { "" };
         remarks.push(format!("{node} refused to run on damaged data{end}"));
     }
     remarks.extend(run.overdue_stop.map(|node| {
@@ -42,6 +50,25 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
     remarks.extend(safe_stop(run));
     remarks.extend(unfinished_test(run));
     remarks
+}
+
+/// Quotes the first panics that the nodes' runtimes reported, and that are no finding. Beside a failure,
+/// a thread that has died is often its cause.
+pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
+    const QUOTED_MAX: usize = 2;
+
+    let is_told = |line: &String| {
+        let mut messages = run.crashes_found.iter().filter_map(|crash| crash.message.as_deref());
+        messages.any(|message| template(message) == template(line))
+    };
+    let mut templates = BTreeSet::new();
+    let panics = run.crashes.iter().filter_map(|crash| match &crash.sign {
+        Sign::Log { line, .. } if !is_told(line) && templates.insert(template(line)) => {
+            Some(format!("a thread on {} failed with \"{line}\"", crash.node))
+        }
+        _ => None,
+    });
+    panics.take(QUOTED_MAX).collect()
 }
 
 /// Describes the first safe stop, and counts the others.

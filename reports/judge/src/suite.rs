@@ -5,8 +5,9 @@
 //!
 //! 1. Any failed run fails the suite, regardless of what other runs showed.
 //! 2. Each goal needs a run that passed. Its other runs may be undecided.
-//! 3. Each required assertion must have held in some run.
-//! 4. Anything we couldn't evaluate is unknown, and rules out a pass.
+//! 3. A test that a known bug kept from verifying anything needs another test in its place.
+//! 4. Each required assertion must have held in some run.
+//! 5. Anything we couldn't evaluate is unknown, and rules out a pass.
 //!
 //! For example, suppose a search has the goal of testing `pause`. If one run with a pause is
 //! undecided and another passes, the goal is met. If a third run fails, the whole search fails.
@@ -19,7 +20,8 @@ use splitbrain_record::{
     units,
 };
 
-use crate::{ExitCode, wording};
+use crate::exit_code::ExitCode;
+use crate::{verification, wording};
 
 /// The maximum number of tests to name in a reason.
 const NAMED_MAX: usize = 8;
@@ -40,6 +42,7 @@ pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
     }
     objections.extend(unmet_goals(&suite.plan, &runs));
     objections.extend(tests_not_started(&suite));
+    objections.extend(unverified_test(&suite));
 
     // A run that ended early, or never took place, might have reached a required assertion.
     if objections.is_empty() {
@@ -169,6 +172,17 @@ fn unmet_goals(plan: &SuitePlan, runs: &[RunOutcome]) -> Vec<Objection> {
 fn describe_run(run: &RunOutcome) -> String {
     let verb = if run.result == RunResult::Undecided { "was undecided" } else { "could not run" };
     format!("{} {verb}: {}", run.name, run.why.lines().next().unwrap_or_default())
+}
+
+/// Returns an objection if no test makes up for an unverified one. In a search, such a run meets no goal.
+fn unverified_test(suite: &SuiteRecord) -> Option<Objection> {
+    let is_test = |run: &&RunRecord| suite.plan.goals.iter().any(|goal| goal.name == run.name);
+    let mut passed = suite.runs.iter().filter(|run| run.result == RunResult::Pass).filter(is_test);
+    passed.find_map(|run| {
+        let missing = verification::missing_voucher(run, suite)?;
+        let why = format!("a known bug kept {} from its final checks, and {missing}", run.name);
+        Some(Objection { result: RunResult::Undecided, why })
+    })
 }
 
 fn tests_not_started(suite: &SuiteRecord) -> Option<Objection> {

@@ -9,10 +9,11 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use splitbrain_history::operation::NodeId;
+use splitbrain_history::Micros;
+use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_history::verdict::AnomalyKind;
 
-use super::{CheckName, RunResult, Symptom};
+use super::{CheckName, Excuse, RunResult, Symptom};
 
 /// One requirement on a run, and its outcome.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -27,12 +28,26 @@ pub struct Check {
     /// The numbers behind the outcome, for a measured gate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Measurement>,
+    /// The rule that applies to a broken or unknown outcome, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excuse: Option<Excuse>,
 }
 
 impl Check {
     /// Returns a check without a measurement.
     pub fn new(name: CheckName, rule: impl Into<String>, outcome: Outcome) -> Check {
-        Check { name, rule: rule.into(), outcome, measurement: None }
+        Check { name, rule: rule.into(), outcome, measurement: None, excuse: None }
+    }
+
+    /// Returns whether a run can pass with this check.
+    pub fn is_accepted(&self) -> bool {
+        let is_missed = self.outcome.is_broken() || self.outcome.is_unknown();
+        !is_missed || self.excuse.is_some_and(Excuse::allows_pass)
+    }
+
+    /// Returns whether this check fails its run.
+    pub fn is_failure(&self) -> bool {
+        self.outcome.is_broken() && self.excuse.is_none()
     }
 
     /// Returns a broken checker's anomalies or, for any other broken check, its name.
@@ -62,7 +77,7 @@ pub enum Outcome {
 impl Outcome {
     /// Returns a broken outcome for a check that is not a checker.
     pub fn broken(summary: impl Into<String>) -> Outcome {
-        Outcome::Broken(Proof { summary: summary.into(), ..Proof::default() })
+        Outcome::Broken(Proof::new(summary))
     }
 
     /// Returns the outcome for an evidence requirement. Missing evidence makes a check unknown,
@@ -113,6 +128,25 @@ pub struct Proof {
     /// The nodes that crashed, if that is what broke the check.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub crashed: BTreeSet<NodeId>,
+    /// The nodes that stalled, unless the whole cluster did.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stalled: BTreeSet<NodeId>,
+    /// The keys that could not be read or written, while other keys could.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub keys: BTreeSet<Key>,
+    /// When the check was proven broken, if we know that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Micros>,
+    /// The parts of `summary` that tell this failure from others of the same check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+impl Proof {
+    /// Returns a proof without details.
+    pub fn new(summary: impl Into<String>) -> Proof {
+        Proof { summary: summary.into(), ..Proof::default() }
+    }
 }
 
 /// Why a check's outcome is unknown. A cause early in this list often leads to the later ones, so a

@@ -20,13 +20,17 @@ pub struct Identity {
     pub user: String,
     /// Whether the connection uses TLS.
     pub encrypted: bool,
+    /// The isolation level that the server guarantees by default, if the driver reports one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<String>,
 }
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Identity { host, database, user, encrypted } = self;
+        let Identity { host, database, user, encrypted, isolation } = self;
         let tls = if *encrypted { "with" } else { "without" };
-        write!(f, "database {database:?} on {host}, as user {user:?}, {tls} TLS")
+        write!(f, "database {database:?} on {host}, as user {user:?}, {tls} TLS")?;
+        isolation.iter().try_for_each(|level| write!(f, ", at the isolation level {level}"))
     }
 }
 

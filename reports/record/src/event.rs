@@ -59,8 +59,7 @@ pub enum Event {
         /// How the process exited.
         exit: WorkerExit,
     },
-    /// A node stopped on purpose after a disk error, and is being restarted. No result depends on
-    /// this event.
+    /// A node stopped on purpose after a disk error, and is being restarted.
     SafeStop {
         /// The node.
         node: NodeId,
@@ -119,6 +118,8 @@ pub enum Event {
     },
     /// What the nodes used during the load. Only the standard suite's first tests observe this.
     Used(super::Resources),
+    /// The programs, libraries and scripts that the nodes had loaded when the load began.
+    Loaded(super::FileHashes),
     /// A node stored the load's writes in a file outside its data directory.
     KeysOutsideData {
         /// The file's path, relative to the run directory if it is inside it.
@@ -207,12 +208,19 @@ pub enum Event {
     Network(NetworkFinding),
     /// The planned and the measured delays between regions.
     Regions(RegionsRecord),
-    /// A node's log has a line that the target lists under `crash`.
+    /// A node's log has one of the target's `crash` strings, or a runtime's report of a panic.
     CrashLogged {
         /// The node.
         node: NodeId,
-        /// The first matching line.
+        /// Which start of this node logged it, counting from 1, if we know that.
+        start: Option<usize>,
+        /// The matching line or, if that only introduces an error, the error.
         line: String,
+        /// The innermost frames in the store's own code, if the node printed a stack trace.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        frames: Vec<String>,
+        /// Whether a `crash` string matched.
+        is_listed: bool,
     },
     /// A node's log contains a known bug's `log` text.
     KnownBugLogged {
@@ -223,11 +231,13 @@ pub enum Event {
         /// The text that the known bug names.
         text: String,
     },
-    /// The log line that most likely explains a node's crash. These events are in the order of the
-    /// crashes, and no result depends on them.
+    /// The log line that most likely explains why a process crashed. A later event for the same
+    /// process replaces this one.
     CrashCause {
         /// The node.
         node: NodeId,
+        /// Which start of this node crashed, counting from 1; `None` for the first that did.
+        start: Option<usize>,
         /// The line.
         line: String,
         /// The innermost frames in the store's own code, if the node printed a stack trace.
@@ -374,6 +384,8 @@ pub enum WorkerExit {
     Failed(String),
     /// The process was serving clients, and the kernel doesn't tell us how it exited.
     Unknown,
+    /// The process was a long-lived helper, and the kernel doesn't tell us how it exited.
+    Hidden,
 }
 
 /// The role that a node reports.

@@ -79,9 +79,9 @@ pub struct FaultRecord {
     /// these events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_restart: bool,
-    /// Whether the fault was drawn randomly from a `mix`, in which case it may be skipped.
+    /// Whether the fault may be skipped, like one from a `mix`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub from_mix: bool,
+    pub optional: bool,
     /// The step that the fault belongs to, if it is listed under `steps`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepId>,
@@ -183,7 +183,7 @@ impl FaultRecord {
             on_links: OnLinks::default(),
             on_data: None,
             may_restart: false,
-            from_mix: false,
+            optional: false,
             step: None,
             retry: 0,
             needs_client_evidence: false,

@@ -19,10 +19,12 @@ use serde_with::skip_serializing_none;
 use splitbrain_history::InvalidValue;
 use splitbrain_history::verdict::AnomalyKind;
 
-use super::{CheckName, Day, FaultClass, FaultKind, FaultRecord, Invariant, Metric, Symptom};
+use super::{
+    CheckName, Day, FaultClass, FaultKind, FaultRecord, Invariant, Metric, Symptom, Versions,
+};
 
-/// A bug that the store is known to have. Its symptoms and their usual consequences do not fail a run,
-/// and the rest of the run is judged as usual.
+/// A bug that the store is known to have. It matches a finding that has one of its symptoms, and that
+/// meets all its other conditions.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -38,13 +40,22 @@ pub struct KnownBug {
     /// The tests in which the bug is tolerated; by default all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<String>,
+    /// The releases that have the bug, such as `3.4` or `3.5.0 to 3.5.27`; by default all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub versions: Vec<Versions>,
+    /// Text in the crash's or the gate's message, in which `*` stands for anything.
+    #[serde(default, deserialize_with = "search_text")]
+    pub message: Option<String>,
     /// Text that a node logs when the bug occurs. A crash matches only if the crashed node logged it.
-    #[serde(default, deserialize_with = "log_text")]
+    #[serde(default, deserialize_with = "search_text")]
     pub log: Option<String>,
     /// A reference to the bug report.
     pub issue: String,
     /// The last day, in UTC, on which the bug is tolerated.
     pub until: Option<Day>,
+    /// Whether Splitbrain's own instruments cause the failure. A match then leaves the test undecided.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub artifact: bool,
 }
 
 impl KnownBug {
@@ -58,6 +69,17 @@ impl KnownBug {
     pub fn applies_to(&self, test: &str) -> bool {
         let short = test.rsplit('.').next().unwrap_or(test);
         self.tests.is_empty() || self.tests.iter().any(|name| name == test || name == short)
+    }
+
+    /// Returns whether the release that a store `reported` has the bug.
+    pub fn affects(&self, reported: &str) -> bool {
+        self.versions.is_empty() || self.versions.iter().any(|versions| versions.include(reported))
+    }
+
+    /// Returns whether an entry can name this symptom.
+    pub fn can_name(symptom: &Symptom) -> bool {
+        matches!(symptom, Symptom::Check(name) if name.is_user_defined())
+            || built_in_symptoms().any(|built_in| built_in == *symptom)
     }
 
     /// Reads one bug, or a list of bugs. For `#[serde(deserialize_with)]`.
@@ -75,6 +97,12 @@ impl fmt::Display for KnownBug {
         }
         if !self.tests.is_empty() {
             write!(f, ", tests: {}", yaml_list(&self.tests))?;
+        }
+        if !self.versions.is_empty() {
+            write!(f, ", versions: {}", yaml_list(&self.versions))?;
+        }
+        if let Some(message) = &self.message {
+            write!(f, ", message: {}", serde_json::Value::from(message.as_str()))?;
         }
         if let Some(log) = &self.log {
             write!(f, ", log: {}", yaml_string(log))?;
@@ -155,7 +183,7 @@ impl<'de> Visitor<'de> for BugsVisitor {
         Vec::deserialize(SeqAccessDeserializer::new(seq))
     }
 
-    /// With `like`, `known: null` removes the inherited list.
+    /// With `like`, `bugs: null` removes the inherited list.
     fn visit_unit<E: Error>(self) -> Result<Self::Value, E> {
         Ok(Vec::new())
     }
@@ -216,10 +244,12 @@ fn symptoms_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "anyOf": [one, { "type": "array", "items": one }] })
 }
 
-/// Rejects an empty string, since it would match every log.
-fn log_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+/// Rejects a text that would match everything.
+fn search_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     match Option::<String>::deserialize(deserializer)? {
-        Some(text) if text.trim().is_empty() => Err(D::Error::custom("`log` cannot be empty")),
+        Some(text) if text.chars().all(|c| c == '*' || c.is_whitespace()) => {
+            Err(D::Error::custom("the text to look for cannot be empty"))
+        }
         text => Ok(text),
     }
 }

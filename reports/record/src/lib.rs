@@ -37,9 +37,10 @@ mod database;
 mod diagnostic;
 mod dimension;
 mod event;
-mod expectation;
+mod excuse;
 mod fault;
 mod fault_kind;
+mod finding;
 mod group;
 mod image;
 mod interval;
@@ -57,10 +58,12 @@ mod scenario;
 mod setup;
 mod suite;
 mod suite_plan;
+mod symptom;
 #[doc(hidden)]
 pub mod testing;
 pub mod units;
 mod user_check;
+mod versions;
 
 pub use assertion::*;
 pub use bypass::*;
@@ -73,9 +76,10 @@ pub use database::*;
 pub use diagnostic::{Diagnostic, Diagnostics};
 pub use dimension::Dimension;
 pub use event::*;
-pub use expectation::*;
+pub use excuse::Excuse;
 pub use fault::*;
 pub use fault_kind::{FaultEnding, FaultKind};
+pub use finding::*;
 pub use group::*;
 pub use image::*;
 pub use interval::*;
@@ -91,7 +95,9 @@ pub use setup::*;
 pub use splitbrain_history::InvalidValue;
 pub use suite::*;
 pub use suite_plan::*;
+pub use symptom::Symptom;
 pub use user_check::*;
+pub use versions::*;
 
 /// The version of `summary.json` that this build writes.
 pub const SCHEMA_VERSION: u32 = 5;
@@ -100,4 +106,4 @@ pub const SCHEMA_VERSION: u32 = 5;
 pub const EVENTS_VERSION: u32 = 5;
 
 /// The version of `campaign.jsonl` that this build writes.
-pub const CAMPAIGN_VERSION: u32 = 8;
+pub const CAMPAIGN_VERSION: u32 = 9;

@@ -15,9 +15,9 @@ use splitbrain_history::operation::{Key, NodeId, OpKind, Reason};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
-    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, Expect, Expectation,
-    FaultClass, FaultRecord, Incident, Interval, Leaders, Purpose, Resources, RunSetup,
-    TargetRecord, UserCheckRecord,
+    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, Expect, FaultClass,
+    FaultRecord, FileHashes, Finding, Incident, Interval, Leaders, Purpose, RequiredEvidence,
+    Resources, RunSetup, Symptom, TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
@@ -58,11 +58,18 @@ pub struct RunRecord {
     pub load_began: Micros,
     /// The suite's `expect`.
     pub expect: Expect,
-    /// The outcomes that let the run pass.
-    pub expectation: Expectation,
+    /// The suite's `may-break`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_break: Vec<Symptom>,
+    /// Which faults had to take effect.
+    #[serde(default, skip_serializing_if = "RequiredEvidence::is_every_fault")]
+    pub evidence: RequiredEvidence,
+    /// The consistency level that was checked; `None` is the strongest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<String>,
     /// The checkers' combined verdict.
     pub verdict: Verdict,
-    /// The result, which follows from `checks` and `expectation` alone.
+    /// The result, which follows from `checks` and `expect` alone.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
@@ -77,6 +84,12 @@ pub struct RunRecord {
     pub remarks: Vec<String>,
     /// Every check, with its outcome.
     pub checks: Vec<Check>,
+    /// What went wrong, including whatever is excused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
+    /// The programs, libraries and scripts that the nodes had loaded when the load began.
+    #[serde(default, skip_serializing_if = "FileHashes::is_empty")]
+    pub loaded: FileHashes,
     /// Each known bug's `issue`, and whether the bug appeared.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_bugs: BTreeMap<String, bool>,
@@ -161,7 +174,11 @@ impl RunRecord {
             load: Micros(0),
             load_began: Micros(0),
             expect: setup.expectation.clone(),
-            expectation: Expectation::default(),
+            may_break: setup.may_break.clone(),
+            evidence: setup.evidence,
+            consistency: None,
+            findings: Vec::new(),
+            loaded: FileHashes::new(),
             verdict: Verdict::Unknown,
             result: RunResult::Undecided,
             why: String::new(),
@@ -232,16 +249,34 @@ impl RunRecord {
         all.filter(|(_, appeared)| **appeared).map(|(issue, _)| issue.as_str()).collect()
     }
 
-    /// Returns the anomaly kind that a report should lead with; see [`Expectation::main_kind`].
+    /// Returns the findings that fail this workload.
+    pub fn failures(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|finding| finding.excuse.is_none())
+    }
+
+    /// Returns whether this symptom fails this workload.
+    pub fn fails_for(&self, symptom: &Symptom) -> bool {
+        self.failures().any(|finding| finding.symptom == *symptom)
+    }
+
+    /// Returns the anomaly kind that a report should lead with, preferring one that fails the run over
+    /// the expected kind. Returns `None` if no anomaly is expected or excused.
     pub fn main_kind(&self) -> Option<AnomalyKind> {
-        self.expectation.main_kind(&self.judgements)
+        let is_excused_anomaly =
+            |finding: &Finding| finding.excuse.is_some() && finding.symptom.anomaly().is_some();
+        if self.expect == Expect::Pass && !self.findings.iter().any(is_excused_anomaly) {
+            return None;
+        }
+
+        let failing = self.failures().filter_map(|finding| finding.symptom.anomaly());
+        failing.min().or(self.expect.anomaly())
     }
 
     /// Returns the first failed assertion or command, preferring one that the run does not expect.
     pub fn main_incident(&self) -> Option<&Incident> {
         let failures = self.incidents.iter().filter_map(|incident| {
             let check = self.check(&incident.check).filter(|check| check.outcome.is_broken())?;
-            Some((incident, self.expectation.accepts(check)))
+            Some((incident, check.is_accepted()))
         });
         failures.min_by_key(|(_, is_expected)| *is_expected).map(|(incident, _)| incident)
     }

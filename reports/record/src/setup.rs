@@ -39,6 +39,9 @@ pub struct RunSetup {
     /// How many leaders the target has.
     #[serde(default, skip_serializing_if = "Leaders::is_one")]
     pub leaders: Leaders,
+    /// Whether the target lists log lines that mean a crash.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_crash_strings: bool,
     /// Whether each node can be asked for its own copy of the data.
     pub reads_locally: bool,
     /// Whether the target guarantees to serve while a majority is up and connected.
@@ -88,9 +91,9 @@ pub struct RunSetup {
     pub needs_operator: bool,
     /// The number of planned faults. A complete run has a `fault-ended` event for each.
     pub faults: usize,
-    /// Whether one fault with a proven effect is enough, as in a search's plans.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub optional_faults: bool,
+    /// Which faults must take effect.
+    #[serde(default, skip_serializing_if = "RequiredEvidence::is_every_fault")]
+    pub evidence: RequiredEvidence,
     /// Whether a backup is planned.
     pub has_backup: bool,
     /// The expected verdict.
@@ -108,15 +111,15 @@ pub struct RunSetup {
     /// The user checks' names. A complete run has a `check` event for each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<String>,
-    /// The kind of fault that must be among those that take effect.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub any_of: Option<FaultKind>,
     /// The assertions, by message, that must hold in at least one run in the suite.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub required_assertions: BTreeSet<String>,
-    /// The target's known bugs.
+    /// The bugs that the user tolerates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownBug>,
+    /// The target's `bugs`, which we only recognize.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bugs: Vec<KnownBug>,
 }
 
 impl RunSetup {
@@ -124,6 +127,31 @@ impl RunSetup {
     /// whether each node serves.
     pub fn has_load_after_heal(&self) -> bool {
         !self.by_hand && self.image.is_none()
+    }
+}
+
+/// Which of a test's faults must take effect for it to pass.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum RequiredEvidence {
+    /// Every fault. One that is `optional` may be skipped.
+    #[default]
+    EveryFault,
+    /// At least one fault.
+    AnyFault,
+    /// At least one fault of this kind.
+    Any(FaultKind),
+}
+
+impl RequiredEvidence {
+    /// Returns whether no fault may miss.
+    pub fn is_every_fault(&self) -> bool {
+        *self == RequiredEvidence::EveryFault
+    }
+
+    /// Returns the kind of fault that must be among those that take effect.
+    pub fn kind(self) -> Option<FaultKind> {
+        if let RequiredEvidence::Any(kind) = self { Some(kind) } else { None }
     }
 }
 
@@ -213,6 +241,11 @@ impl Expect {
     pub fn check(&self) -> Option<CheckName> {
         let Expect::FailCheck(name) = self else { return None };
         Some(CheckName::user_defined(name).unwrap_or_else(|| CheckName::User(name.clone())))
+    }
+
+    /// Returns the expected anomaly or check.
+    pub fn symptom(&self) -> Option<Symptom> {
+        self.anomaly().map(Symptom::Anomaly).or(self.check().map(Symptom::Check))
     }
 
     /// Returns the expected anomaly.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use splitbrain_record::{Check, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{Check, Expect, Purpose, RunRecord, RunResult, SuiteRecord};
 
 use crate::text::layout::words;
 
@@ -89,8 +89,8 @@ fn violated(run: &RunRecord) -> String {
         return "canary".to_string();
     }
 
-    let broken = words::gate_names(run, Outcome::is_broken);
-    broken.first().map_or("violation".to_string(), |gate| format!("gate-{gate}"))
+    let broken = run.gates().find(|gate| gate.is_failure());
+    broken.map_or("violation".to_string(), |gate| format!("gate-{}", gate.name))
 }
 
 /// Describes the main anomaly, any unmet gates and evidence requirements, and the replay command.
@@ -102,7 +102,7 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
         lines.extend(first.explanation.iter().cloned());
     }
 
-    for check in run.gates().chain(run.evidence()).filter(|check| !run.expectation.accepts(check)) {
+    for check in run.gates().chain(run.evidence()).filter(|check| !check.is_accepted()) {
         let Check { name, rule, outcome, .. } = check;
         lines.push(format!("{name}: required {rule}, observed {}", outcome.text()));
     }

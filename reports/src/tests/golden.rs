@@ -166,7 +166,7 @@ fn a_pass_with_a_known_bug_does_not_claim_that_every_guarantee_was_kept() {
 }
 
 #[test]
-fn a_pass_warns_if_a_known_bug_prevented_the_final_reads() {
+fn a_test_that_a_known_bug_kept_from_its_final_reads_is_listed_as_not_tested() {
     use splitbrain_record::{Cause, Check, CheckName, Outcome};
 
     let (mut suite, details) = samples::release_gate();
@@ -174,10 +174,11 @@ fn a_pass_warns_if_a_known_bug_prevented_the_final_reads() {
     run.known_bugs.insert("#7".to_string(), true);
     run.checks.retain(|check| check.name != CheckName::FinalReads);
     let unread = Outcome::Unknown(Cause::NoResponse, "0 of 9".to_string());
-    run.checks.push(Check::new(CheckName::FinalReads, "all", unread));
+    let excuse = Some(splitbrain_record::Excuse::Unverified);
+    run.checks.push(Check { excuse, ..Check::new(CheckName::FinalReads, "all", unread) });
 
     let screen = on_screen(&(suite, details), 120, &PLAIN);
-    assert!(screen.contains("a known bug prevented the final reads"), "{screen}");
+    assert!(screen.contains("Not tested:") && screen.contains("from its final checks"), "{screen}");
 }
 
 #[test]

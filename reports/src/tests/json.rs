@@ -66,7 +66,7 @@ fn an_incomplete_line_is_ignored_only_at_the_end() {
     file.extend_from_slice(b"\n{}\n");
     let error = read_events(&file[..]).unwrap_err();
     assert!(matches!(error, ReadError::Malformed { line: 3, .. }), "{error}");
-    assert!(error.to_string().starts_with("line 3, column 1: this is not JSON"), "{error}");
+    assert!(error.to_string().starts_with("line 3, column 30: the file ends too early"), "{error}");
 }
 
 #[test]

@@ -17,9 +17,9 @@ use splitbrain_judge::measure::coverage::Coverage;
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use splitbrain_judge::measure::{self, MeasureInput, Window, availability, latency, operations};
 use splitbrain_record::{
-    self as record, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Expect,
-    Expectation, FaultRecord, HostRecord, Opinion, Proof, Purpose, Recheck, RegionsRecord, Role,
-    RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, Symptom, TargetRecord,
+    self as record, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Excuse,
+    Expect, FaultName, FaultRecord, Finding, HostRecord, Opinion, Proof, Purpose, Recheck,
+    RegionsRecord, Role, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
 };
 
 pub(crate) use splitbrain_record::testing::*;
@@ -234,7 +234,10 @@ fn run(
     let verdict = judgements.iter().map(|j| j.verdict).reduce(Verdict::and).unwrap();
     let availability = availability::over_load(&history, load, shed);
     let gates = gates(availability.ok, availability.asked);
-    let checks = [gates, evidence(&faults, &history), violations(&judgements)].concat();
+    let mut checks = [gates, evidence(&faults, &history), violations(&judgements)].concat();
+    for check in checks.iter_mut().filter(|check| check.outcome.is_broken()) {
+        check.excuse = spec.expectation.anomaly().map(|_| Excuse::Canary);
+    }
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
             splitbrain_judge::violation::describe(&history, &judgements, None, &events, &faults)
@@ -269,7 +272,11 @@ fn run(
         timeout: Micros(200_000),
         load: load.length(),
         load_began: load.from,
-        expectation: expectation(&spec.expectation, &checks),
+        may_break: Vec::new(),
+        evidence: Default::default(),
+        consistency: None,
+        loaded: Default::default(),
+        findings: findings(&checks, &faults),
         expect: spec.expectation,
         verdict,
         result: spec.result,
@@ -310,10 +317,23 @@ fn target(profile: &str) -> TargetRecord {
     }
 }
 
-fn expectation(expect: &Expect, checks: &[Check]) -> Expectation {
-    let Some(kind) = expect.anomaly() else { return Expectation::default() };
-    let may_break = checks.iter().flat_map(Check::symptoms).collect();
-    Expectation { must_break: [Symptom::Anomaly(kind)].into(), may_break, ..Expectation::default() }
+fn findings(checks: &[Check], faults: &[FaultRecord]) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = Vec::new();
+    for check in checks {
+        for symptom in check.symptoms() {
+            findings.retain(|earlier| earlier.symptom != symptom);
+            findings.push(Finding {
+                faults: faults
+                    .iter()
+                    .map(|_| FaultName::Class(splitbrain_record::FaultClass::Restart))
+                    .collect(),
+                is_baseline: faults.is_empty(),
+                excuse: check.excuse,
+                ..Finding::new(symptom, check.outcome.text())
+            });
+        }
+    }
+    findings
 }
 
 fn violations(judgements: &[Judgement]) -> Vec<Check> {

@@ -49,7 +49,7 @@ pub use sections::outcomes::{deferred_line, name_width, test_line};
 pub use sections::standard::machine_warning;
 pub(crate) use sections::timeline::window as load_and_heal;
 pub use sections::unfinished::UnfinishedSuite;
-pub use sections::verdict::verdict;
+pub use sections::verdict::{first_attempt, verdict};
 pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};
 
 /// A run's history and events, which the timeline and the counterexample need.

@@ -26,6 +26,8 @@ pub struct Identity {
     pub user: String,
     /// Whether the connection uses TLS.
     pub encrypted: bool,
+    /// The consistency level that the server's isolation level guarantees, such as `serializable`.
+    pub isolation: Option<&'static str>,
 }
 
 /// Returns the driver's arguments, without `--name NAME`.

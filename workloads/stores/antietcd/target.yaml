@@ -53,5 +53,5 @@ explore:
   guarantees: [{ nodes: [3, 5] }]
 
 # docs/bugs.md describes this. The lost writes have no entry, because we have not explained all of them.
-known:
+bugs:
   - { symptoms: no-crash, log: "Error: BUG: revision", issue: a new leader drops the locks that a change still holds }

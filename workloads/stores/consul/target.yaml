@@ -79,5 +79,5 @@ explore:
         wipe: a Raft member must not come back under its old name without its data
 
 # docs/bugs.md describes this.
-known:
-  - { symptoms: stale-read, tests: [late-responses], issue: VerifyLeader counts responses to earlier heartbeats }
+bugs:
+  - { symptoms: stale-read, tests: [late-responses], versions: ["1.7"], issue: VerifyLeader counts responses to earlier heartbeats }

@@ -16,6 +16,6 @@ http:
 # There is no `fails`: the demo repeats a statement when its connection breaks, so no error rules out an effect.
 
 # Seen in dqlite 1.11.1, which logs nothing about either. docs/bugs.md describes them.
-known:
+bugs:
   - { symptoms: no-crash, tests: [disk-errors], under: [disk-error], issue: the leader crashes when a write to its log fails }
   - { symptoms: came-back, tests: [crash-images], issue: the first node never leads after a crash during its bootstrap }

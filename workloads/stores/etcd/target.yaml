@@ -149,10 +149,10 @@ explore:
     - except: { disk-flip: the database file has no checksums }
 
 # Seen in 3.4.23; docs/bugs.md describes them.
-known:
-  - { symptoms: stale-read, tests: [late-responses], issue: "https://github.com/etcd-io/etcd/issues/20418" }
-  - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', issue: "https://github.com/etcd-io/etcd/issues/12578" }
-  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }
-  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, issue: *torn-db }
-  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: "SIGBUS: bus error", issue: *torn-db }
-  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: "Was the raft log corrupted, truncated, or lost?", issue: a failed sync and a power failure shorten the log }
+bugs:
+  - { symptoms: stale-read, tests: [late-responses], versions: ["3.0 to 3.4.41", "3.5.0 to 3.5.27", "3.6.0 to 3.6.8"], issue: "https://github.com/etcd-io/etcd/issues/20418" }
+  - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', versions: ["3.4.3 to 3.7.5"], issue: "https://github.com/etcd-io/etcd/issues/12578" }
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, versions: ["3.4.3 to 3.7.5"], issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, versions: ["3.4.3 to 3.7.5"], issue: *torn-db }
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: "SIGBUS: bus error", versions: ["3.4.3 to 3.7.5"], issue: *torn-db }
+  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: "Was the raft log corrupted, truncated, or lost?", versions: ["3.4 to 3.5.0"], issue: a failed sync and a power failure shorten the log }

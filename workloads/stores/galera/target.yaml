@@ -53,5 +53,5 @@ explore:
         "* of majority": an operator has to restart a cluster that has lost its majority
 
 # docs/bugs.md describes this.
-known:
-  - { symptoms: no-crash, log: Trying to add self addr, issue: a server that restarts before its peers notice its crash fails to start }
+bugs:
+  - { symptoms: no-crash, log: Trying to add self addr, versions: ["10.11"], issue: a server that restarts before its peers notice its crash fails to start }

@@ -50,5 +50,5 @@ explore:
   guarantees:
     - except: { disk-flip: the log has no checksums }
 
-known:
-  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid database, issue: bbolt does not survive a torn write while it creates its file }
+bugs:
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid database, versions: ["1.7"], issue: bbolt does not survive a torn write while it creates its file }

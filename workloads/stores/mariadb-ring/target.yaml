@@ -62,6 +62,6 @@ explore:
     - { nodes: [3], consistency: eventual, workloads: [set] }
 
 # docs/bugs.md describes this.
-known:
+bugs:
   # The ring stays broken while that server is down, so the other two diverge.
-  - { symptoms: [no-crash, divergence], tests: [crash-images], log: prepared transactions! It means, issue: a kill during a shutdown leaves a prepared transaction }
+  - { symptoms: [no-crash, divergence], tests: [crash-images], log: prepared transactions! It means, versions: ["10.11"], issue: a kill during a shutdown leaves a prepared transaction }

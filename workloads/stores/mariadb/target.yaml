@@ -77,20 +77,23 @@ explore:
     - { name: alone, nodes: [1] }
 
 # docs/bugs.md describes these.
-known:
-  - { symptoms: no-crash, tests: [crash-images], log: prepared transactions! It means, issue: a kill during a shutdown leaves a prepared transaction }
-  - { symptoms: no-crash, under: [disk-torn], log: Aria recovery failed, issue: a system table does not survive a torn write }
-  - { symptoms: came-back, tests: [semi-synchronous.disk-errors], under: [disk-error], issue: a replica hangs when a write to its relay log fails }
+bugs:
+  - { symptoms: no-crash, tests: [crash-images], log: prepared transactions! It means, versions: ["10.11"], issue: a kill during a shutdown leaves a prepared transaction }
+  - { symptoms: no-crash, under: [disk-torn], log: Aria recovery failed, versions: ["10.11"], issue: a system table does not survive a torn write }
+  - { symptoms: came-back, tests: [semi-synchronous.disk-errors], under: [disk-error], versions: ["10.11"], issue: a replica hangs when a write to its relay log fails }
   - symptoms: lost-write
-    tests: [disk-errors]
     under: [disk-error, power-failure]
-    issue: a failed sync and a power failure leave a hole in a buffered redo log
+    log: Buffered log writes
+    artifact: true
+    issue: MariaDB cannot bypass the page cache on Splitbrain's file layer, as it does on ext4
   - symptoms: [serving, divergence]
+    versions: ["10.11"]
     under: [reset]
     log: Master server does not read semi-sync messages
     issue: a commit waits for the semi-synchronous timeout if its acknowledgements are lost
-  - { symptoms: serving, under: [disk-torn], log: bogus data in log event, issue: a replica cannot read past a torn event in the binary log }
+  - { symptoms: serving, under: [disk-torn], log: bogus data in log event, versions: ["10.11"], issue: a replica cannot read past a torn event in the binary log }
   - symptoms: came-back
+    versions: ["10.11"]
     under: [kill]
     log: Could not find target log during relay log initialization
     issue: a kill leaves relay-log.info pointing to a purged relay log

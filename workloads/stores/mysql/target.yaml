@@ -63,15 +63,16 @@ explore:
     options: --sync-source-info=1 --sync-relay-log=1
 
 # docs/bugs.md describes these.
-known:
+bugs:
   - symptoms: [lost-write, stale-read]
+    versions: ["9.6"]
     tests: [disk-errors]
     under: [disk-error, power-failure]
     issue: &hole a failed sync and a power failure leave a hole in the redo log
-  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: is in the future!, issue: *hole }
-  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: CORRUPT LOG RECORD, issue: *hole }
-  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: "Assertion failure: trx0", issue: *hole }
-  - { symptoms: no-crash, under: [disk-torn], log: "Unable to read page [page id: space=0, page number=5]", issue: a torn TRX_SYS page is not restored }
-  - { symptoms: no-crash, under: [disk-torn], log: MY-013548, issue: &both a page and its doublewrite copy are both torn }
-  - { symptoms: no-crash, under: [disk-torn], log: MY-015090, issue: *both }
-  - { symptoms: settled, tests: [crash-images], under: [power-failure], log: MY-011059, issue: "without relay_log_recovery, a replica may not resume" }
+  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: is in the future!, versions: ["9.6"], issue: *hole }
+  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: CORRUPT LOG RECORD, versions: ["9.6"], issue: *hole }
+  - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: "Assertion failure: trx0", versions: ["9.6"], issue: *hole }
+  - { symptoms: no-crash, under: [disk-torn], log: "Unable to read page [page id: space=0, page number=5]", versions: ["9.6"], issue: a torn TRX_SYS page is not restored }
+  - { symptoms: no-crash, under: [disk-torn], log: MY-013548, versions: ["9.6"], issue: &both a page and its doublewrite copy are both torn }
+  - { symptoms: no-crash, under: [disk-torn], log: MY-015090, versions: ["9.6"], issue: *both }
+  - { symptoms: settled, tests: [crash-images], under: [power-failure], log: MY-011059, versions: ["9.6"], issue: "without relay_log_recovery, a replica may not resume" }

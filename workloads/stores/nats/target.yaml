@@ -48,10 +48,11 @@ explore:
         disk-torn of majority: *unsynced
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }
 
-known:
+bugs:
   - symptoms: [settled, came-back]
+    versions: ["2.15"]
     under: [disk-error]
     log: Critical write error
     issue: a server stops replicating after a write error, apparently by design
   # docs/bugs.md describes this.
-  - { symptoms: settled, log: Expected first catchup entry to be a snapshot, issue: a deposed leader takes minutes to catch up }
+  - { symptoms: settled, log: Expected first catchup entry to be a snapshot, versions: ["2.15"], issue: a deposed leader takes minutes to catch up }

@@ -51,9 +51,9 @@ explore:
         wipe: an operator has to create the database again
 
 # docs/bugs.md describes these.
-known:
-  - { symptoms: no-crash, log: "slapd shutdown: waiting for", issue: "https://bugs.openldap.org/show_bug.cgi?id=8901" }
-  - { symptoms: divergence, under: [kill], issue: &unlogged an entry that is added during a crash is never replicated }
-  - { symptoms: divergence, under: [power-failure], issue: *unlogged }
-  - { symptoms: divergence, under: [disk-torn], issue: *unlogged }
-  - { symptoms: [lost-write, divergence], under: [disk-error], log: adding log entry, issue: a write is acknowledged although its access log record failed }
+bugs:
+  - { symptoms: no-crash, log: "slapd shutdown: waiting for", versions: ["2.5"], issue: "https://bugs.openldap.org/show_bug.cgi?id=8901" }
+  - { symptoms: divergence, under: [kill], versions: ["2.5"], issue: &unlogged an entry that is added during a crash is never replicated }
+  - { symptoms: divergence, under: [power-failure], versions: ["2.5"], issue: *unlogged }
+  - { symptoms: divergence, under: [disk-torn], versions: ["2.5"], issue: *unlogged }
+  - { symptoms: [lost-write, divergence], under: [disk-error], log: adding log entry, versions: ["2.5"], issue: a write is acknowledged although its access log record failed }

@@ -102,8 +102,9 @@ explore:
         promote: only the synchronous standby can take over in a switchover
 
 # docs/bugs.md describes this.
-known:
+bugs:
   - symptoms: came-back
+    versions: ["3.0"]
     tests: [disk-errors]
     under: [disk-error, power-failure]
     log: terminating walreceiver process due to administrator command

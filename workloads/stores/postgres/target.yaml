@@ -110,10 +110,11 @@ explore:
       except: *repair
 
 # docs/bugs.md describes these.
-known:
+bugs:
   - symptoms: came-back
+    versions: ["15"]
     tests: [disk-errors]
     under: [disk-error, power-failure]
     log: terminating walreceiver process due to administrator command
     issue: a failed sync and a power failure leave a hole in the WAL
-  - { symptoms: no-crash, tests: [crash-images], log: '"postmaster.pid" is empty', issue: a crash during startup leaves postmaster.pid empty }
+  - { symptoms: no-crash, tests: [crash-images], log: '"postmaster.pid" is empty', versions: ["15"], issue: a crash during startup leaves postmaster.pid empty }

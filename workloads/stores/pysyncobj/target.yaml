@@ -43,6 +43,6 @@ explore:
       except: { "disk-*": &storage the journal is a mapped file without syncs or checksums, power-failure: *storage }
 
 # Seen in 0.3.17; docs/bugs.md describes them.
-known:
-  - { symptoms: divergence, log: truncating already-applied log entries, issue: a follower can apply an entry that is later replaced }
-  - { symptoms: settled, tests: [long-partition, late-responses, short-reign], issue: a deposed leader is slow to catch up }
+bugs:
+  - { symptoms: divergence, log: truncating already-applied log entries, versions: ["0.3"], issue: a follower can apply an entry that is later replaced }
+  - { symptoms: settled, tests: [long-partition, late-responses, short-reign], versions: ["0.3"], issue: a deposed leader is slow to catch up }

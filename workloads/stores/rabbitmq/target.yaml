@@ -50,9 +50,10 @@ explore:
   guarantees: [{ nodes: [3], workloads: [set: { lists: 0 }] }]
 
 # docs/bugs.md describes these.
-known:
+bugs:
   - symptoms: lost-write
+    versions: ["4.2"]
     under: [disk-error]
     log: "ra_log_wal,flush_pending"
     issue: "https://github.com/rabbitmq/ra/pull/592"
-  - { symptoms: no-crash, under: [disk-error, power-failure], log: not_a_dets_file, issue: a failed sync and a power failure damage meta.dets }
+  - { symptoms: no-crash, under: [disk-error, power-failure], log: not_a_dets_file, versions: ["4.2"], issue: a failed sync and a power failure damage meta.dets }

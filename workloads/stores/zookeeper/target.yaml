@@ -60,21 +60,23 @@ explore:
     - consistency: serializable
 
 # Seen in 3.9.6; docs/bugs.md describes them.
-known:
-  - { symptoms: no-crash, log: persistence.FileHeader.deserialize, issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2332" }
-  - { symptoms: no-crash, log: is older than the last zxid, issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2354" }
-  - { symptoms: no-crash, log: Found null in currentEpoch.tmp, issue: a kill leaves currentEpoch.tmp empty }
-  - { symptoms: no-crash, under: [disk-torn], log: invalid magic number, issue: &header a new log file can lack its header }
-  - { symptoms: no-crash, under: [disk-error, power-failure], log: invalid magic number, issue: *header }
-  - { symptoms: no-crash, under: [power-failure], log: No snapshot found, issue: &unsynced snapshots are not synced }
-  - { symptoms: no-crash, under: [power-failure], log: Not able to find valid snapshots, issue: *unsynced }
-  - { symptoms: no-crash, under: [power-failure], log: Committed proposal cached out of order, issue: *unsynced }
+bugs:
+  - { symptoms: no-crash, log: persistence.FileHeader.deserialize, versions: ["3.9"], issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2332" }
+  - { symptoms: no-crash, log: is older than the last zxid, versions: ["3.9"], issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2354" }
+  - { symptoms: no-crash, log: Found null in currentEpoch.tmp, versions: ["3.9"], issue: a kill leaves currentEpoch.tmp empty }
+  - { symptoms: no-crash, under: [disk-torn], log: invalid magic number, versions: ["3.9"], issue: &header a new log file can lack its header }
+  - { symptoms: no-crash, under: [disk-error, power-failure], log: invalid magic number, versions: ["3.9"], issue: *header }
+  - { symptoms: no-crash, under: [power-failure], log: No snapshot found, versions: ["3.9"], issue: &unsynced snapshots are not synced }
+  - { symptoms: no-crash, under: [power-failure], log: Not able to find valid snapshots, versions: ["3.9"], issue: *unsynced }
+  - { symptoms: no-crash, under: [power-failure], log: Committed proposal cached out of order, versions: ["3.9"], issue: *unsynced }
   - symptoms: [divergence, lost-write]
+    versions: ["3.9"]
     tests: [walk, sole-witness]
     under: [power-failure]
     log: Digests are not matching
     issue: an unsynced snapshot overwrites the one from the leader
   - symptoms: [divergence, lost-write]
+    versions: ["3.9"]
     tests: [disk-errors]
     under: [disk-error, power-failure]
     log: Digests are not matching

@@ -361,7 +361,7 @@ impl FaultTask {
             form: fault.form().unwrap_or_default().to_string(),
             classes: fault.needs().classes().iter().copied().collect(),
             on_links: fault.needs().links.unwrap_or_default(),
-            from_mix: self.fault.drawn,
+            optional: self.fault.optional,
             on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },
             may_restart: fault.needs().resource().includes_processes()
                 || fault.needs().resource() == Resource::Membership,

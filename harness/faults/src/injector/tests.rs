@@ -164,7 +164,7 @@ fn plan_of_task() -> FaultPlan {
         follow: Some(FollowRule::Leader),
         otherwise: None,
         label: None,
-        drawn: false,
+        optional: false,
     };
     FaultPlan { faults: vec![fault], in_order: false, regions: BTreeMap::new(), seed: Seed(1) }
 }

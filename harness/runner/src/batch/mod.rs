@@ -4,7 +4,6 @@
 //! each target once, and turn each plan into a job for the pool. A campaign decides which jobs run
 //! when.
 
-pub mod inputs;
 pub mod machine;
 pub mod selection;
 mod targets;

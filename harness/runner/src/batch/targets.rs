@@ -13,7 +13,8 @@ use splitbrain_targets::loading::TargetSpec;
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::linux::limits;
 
-use super::{inputs, machine};
+use super::machine;
+use crate::inputs;
 use crate::pool::parallelism::FILES_PER_CLUSTER;
 use crate::suite::plan::PlannedRun;
 

@@ -50,8 +50,7 @@ impl Job {
             self;
 
         let path = directory.path().display();
-        // The directory may exist if we're repeating a run, or if a killed campaign left behind a
-        // run that it hadn't logged.
+        // The directory may exist if a killed campaign left behind a run that it hadn't logged.
         if directory.path().exists() {
             directory.remove()?;
         }
@@ -77,21 +76,24 @@ impl Job {
         let judged = directory.clone();
         let conclude = move || {
             let mut record = evaluate(&setup, &judged, executed);
+            // A tolerated failure may turn out to be a new bug.
+            let has_damage =
+                record.result != RunResult::Pass || !record.known_bugs_seen().is_empty();
             if let Some(Imaging::Recover(image, source)) = &plan.imaging
-                && (keep_data || record.result != RunResult::Pass)
+                && (keep_data || has_damage)
             {
                 // A full disk must not hide a finding.
                 images::keep_image(image, source, &judged)
                     .unwrap_or_else(|error| tracing::error!("{error:#}"));
             }
 
-            if keep_data || record.result != RunResult::Pass {
+            if keep_data || has_damage {
                 warn_of_secret(&judged);
             }
 
             // Crash images need the files next to a recorded run's data, and read its history many times.
             let keep_data = keep_data || plan.is_recorded();
-            clean_up_data(&judged, &mut record, keep_data)?;
+            clean_up_data(&judged, &mut record, keep_data || has_damage)?;
             if !keep_data && plan.image().is_none() {
                 compress_histories(&judged, &record)?;
             }
@@ -123,8 +125,7 @@ fn warn_of_secret(directory: &RunDirectory) {
     }
 }
 
-/// Removes the nodes' data if the run passed, unless `keep_data` is set. Otherwise, shrinks the
-/// data.
+/// Removes the nodes' data, or only shrinks it if `keep_data` is set.
 fn clean_up_data(
     directory: &RunDirectory,
     record: &mut RunRecord,
@@ -133,7 +134,7 @@ fn clean_up_data(
     // This is only tidiness, so its errors don't count.
     directory.remove_sockets().ok();
 
-    if keep_data || record.result != RunResult::Pass {
+    if keep_data {
         // This only saves space, and fails for a run without nodes.
         directory.shrink_data().ok();
         return Ok(());

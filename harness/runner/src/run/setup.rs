@@ -3,7 +3,7 @@
 use chrono::{SecondsFormat, Utc};
 use splitbrain_history::operation::Capability;
 use splitbrain_judge as judge;
-use splitbrain_record::{Check, Day, RunSetup, TargetRecord};
+use splitbrain_record::{Check, Day, KnownBug, RunSetup, TargetRecord};
 use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::Placement;
@@ -39,6 +39,15 @@ pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check
     judge::not_applicable(&described_setup(plan, description, record))
 }
 
+/// Returns the target's `bugs` that could appear in this plan, unless the user tolerates them.
+pub(super) fn recognized_bugs(plan: &PlannedRun, description: &Description) -> Vec<KnownBug> {
+    let mut bugs = description.general.bugs.clone();
+    bugs.retain(|bug| {
+        bug.applies_to(plan.test.as_ref().unwrap_or(&plan.name)) && !plan.known.contains(bug)
+    });
+    bugs
+}
+
 /// Returns the part of the setup that we know without opening the target.
 fn described_setup(plan: &PlannedRun, description: &Description, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
@@ -59,6 +68,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
             .as_ref()
             .is_some_and(|pods| pods.service.is_some()),
         leaders: description.general.leaders,
+        has_crash_strings: !description.launch.crash.is_empty(),
         reads_locally: description.capabilities().contains(&Capability::LocalRead),
         guarantees_progress: description.admin.progress == Some(true),
         expects_progress: plan.progress,
@@ -78,15 +88,15 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         restart: planned_restart(plan, description),
         needs_operator: description.admin.final_write == Some(false),
         faults: plan.faults.len(),
-        optional_faults: plan.optional_faults,
+        evidence: plan.evidence,
         has_backup: first_workload.backup.is_some(),
         expectation: plan.expect.clone(),
         may_break: plan.may_break.clone(),
         gates: first_workload.gates.iter().copied().collect(),
         liveness: plan.liveness.map(|bound| micros(bound.duration())),
         checks: plan.checks.keys().cloned().collect(),
-        any_of: plan.any_of,
         required_assertions: plan.required_assertions.clone(),
         known: plan.known.clone(),
+        bugs: recognized_bugs(plan, description),
     }
 }

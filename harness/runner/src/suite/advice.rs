@@ -31,7 +31,10 @@ const WRONG_TYPE: [(&str, &str); 5] = [
 /// Help text for commonly confused fault keys. Each entry has the right key, the wrong key and the
 /// help.
 #[rustfmt::skip]
-const WRONG_KEY: [(&str, &str, &str); 2] = [
+const WRONG_KEY: [(&str, &str, &str); 5] = [
+    ("evidence", "optional-faults", "write `evidence: any-fault`"),
+    ("evidence", "any-of", "write `evidence: { any: KIND }`"),
+    ("optional", "drawn", "write `optional: true`"),
     ("isolate", "node", "say how it is cut off: `isolate: leader` separates it from all others"),
     ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
 ];

@@ -146,8 +146,8 @@ fn target(test: &Test) -> anyhow::Result<Json> {
     Ok(target)
 }
 
-/// Runs transactions that often conflict. The run passes at the weakest level in common use, and
-/// the summary says which other levels held.
+/// Runs transactions that often conflict. The judge raises the level to the one that the server
+/// reports, and the summary says which other levels held.
 fn isolation_run() -> Json {
     json!({
         "name": "no-faults",

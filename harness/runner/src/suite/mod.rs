@@ -48,7 +48,7 @@ use splitbrain_config::{Document, DocumentError, Either, Format, Node, Path, Ste
 use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Expect, FaultKind, KnownBug, Symptom};
+use splitbrain_record::{Expect, KnownBug, RequiredEvidence, Symptom};
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, like};
 use splitbrain_targets::{KnownTargets, embedded};
@@ -110,7 +110,10 @@ pub struct Suite {
     /// `silence: our client has no timeout`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub skip: BTreeMap<String, String>,
-    /// The target's known bugs, which fail no test and no search.
+    /// Whether to tolerate the `bugs` that the target lists for the release under test; `false` by default.
+    #[serde(default, rename = "accept-bugs", skip_serializing_if = "std::ops::Not::not")]
+    pub accept_bugs: bool,
+    /// The bugs that you tolerate, which fail no test and no search.
     #[serde(
         default,
         deserialize_with = "KnownBug::one_or_several",
@@ -232,16 +235,9 @@ pub struct Run {
     #[serde(rename = "in-order")]
     #[schemars(skip)]
     pub in_order: bool,
-    /// Whether the test can pass if only some of its faults had an effect. A search sets this in its plans, and
-    /// counts only those faults as tested.
-    #[serde(default, rename = "optional-faults", skip_serializing_if = "std::ops::Not::not")]
-    #[schemars(skip)]
-    pub optional_faults: bool,
-    /// With `optional-faults`, the kind of fault that must take effect at least once. The standard
-    /// suite sets this.
-    #[serde(default, rename = "any-of", skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub any_of: Option<FaultKind>,
+    /// Which faults must take effect for the test to pass; `every-fault` by default.
+    #[serde(default, skip_serializing_if = "RequiredEvidence::is_every_fault")]
+    pub evidence: RequiredEvidence,
     /// Whether all files are synced before the load, so that no power failure loses what the first
     /// start wrote; `true` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]

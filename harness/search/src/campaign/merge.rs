@@ -8,7 +8,10 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
-use splitbrain_record::{Diagnostic, Goal, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord};
+use splitbrain_record::{
+    Diagnostic, FileHashes, Goal, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord,
+    TargetRecord,
+};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::nofollow::stays_below;
 use splitbrain_results::sparse::{Links, copy};
@@ -83,7 +86,8 @@ fn check_compatible(first: &Results, second: &Results) -> Result<(), Diagnostic>
     let both =
         format!("{} and {}", first.directory.path().display(), second.directory.path().display());
 
-    if let Some(difference) = first.log.header.identity.difference(&second.log.header.identity) {
+    let difference = first.log.header.identity.difference(&second.log.header.identity);
+    if let Some(difference) = difference.or_else(|| different_program(first, second)) {
         return Err(Diagnostic::new(
             format!("{both} did not test the same thing: {difference}"),
             "run all parts with the same scripts, programs, suite and options",
@@ -100,6 +104,23 @@ fn check_compatible(first: &Results, second: &Results) -> Result<(), Diagnostic>
     Ok(())
 }
 
+/// Describes a difference between the files that one target's processes loaded in two parts.
+fn different_program(first: &Results, second: &Results) -> Option<String> {
+    let loaded = |part: &Results, target: &TargetRecord| -> FileHashes {
+        let is_same = |run: &&RunRecord| {
+            (&run.target.name, &run.target.settings) == (&target.name, &target.settings)
+        };
+        part.summary.runs.iter().filter(is_same).flat_map(|run| run.loaded.clone()).collect()
+    };
+
+    first.summary.runs.iter().find_map(|run| {
+        let (ours, theirs) = (loaded(first, &run.target), loaded(second, &run.target));
+        // One part's tests may make the store load more than the other's.
+        let (name, _) = ours.difference(&theirs).next().filter(|_| !theirs.is_subset(&ours))?;
+        Some(format!("the file {name} that {} loaded differs", run.target.name))
+    })
+}
+
 /// Copies all parts' kept runs to `directory`, and writes the merged log and summary there. `parts`
 /// must not be empty.
 pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Results> {
@@ -109,6 +130,14 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
         let source = part.directory.run(&run.directory);
         if source.path().exists() {
             copy(source.path(), directory.run(&run.directory).path(), Links::Skip)?;
+        }
+        let first_attempt = splitbrain_reports::text::first_attempt(&run.directory);
+        if part.directory.run(&first_attempt).path().is_dir() {
+            copy(
+                part.directory.run(&first_attempt).path(),
+                directory.run(&first_attempt).path(),
+                Links::Skip,
+            )?;
         }
         runs.push(run.clone());
     }
@@ -217,7 +246,7 @@ mod tests {
         "name": "", "purpose": "test", "began": "2027-01-01T10:00:00Z", "day": "2027-01-01",
         "target": { "name": "kv", "nodes": 1, "settings": {}, "version": "", "binary": "" },
         "spares": 0, "is_external": false, "reads_locally": true, "guarantees_progress": false,
-        "workload": { "set": {} }, "clients": 3, "rate": 80, "timeout": 1, "settle_bound": 1,
+        "workload": { "set": {} }, "clients": 3, "rate": 80, "duration": 1, "timeout": 1, "settle_bound": 1,
         "restart": "nothing", "faults": 0, "has_backup": false, "expectation": "pass"
     }"#;
 

@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    AssertionCoverage, CrashImage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord,
-    RunResult, Symptom,
+    AssertionCoverage, CrashImage, Effect, FaultRecord, Finding, RunOutcome, RunRecord, RunResult,
+    Symptom,
 };
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_runner::images::FileOperation;
@@ -116,8 +116,10 @@ pub struct LinePattern(pub u64);
 /// The facts that we use to group and explain failed runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Failure {
-    /// The anomalies and broken gates, most severe first. There is at least one.
-    pub symptoms: Vec<Observation>,
+    /// The findings that follow from no other, most severe first.
+    pub causes: Vec<FailureCause>,
+    /// All anomalies and broken gates, most severe first.
+    pub symptoms: Vec<Symptom>,
     /// Whether some acknowledged write was unreadable, because no node responded to its final read.
     pub is_unreadable: bool,
     /// The log lines that no passing run had shown so far.
@@ -126,37 +128,15 @@ pub struct Failure {
     pub setup: StoreSetup,
 }
 
-/// One symptom that a run showed.
+/// One of the judge's findings, with the log lines that a bug report quotes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Observation {
-    /// The anomaly or the broken gate.
-    pub symptom: Symptom,
-    /// A sentence that describes the symptom.
-    pub what: String,
-    /// The classes of the faults that may have led to the symptom, including the final restart.
-    pub fault_classes: BTreeSet<FaultClass>,
-    /// The last words of a node that crashed, or of a command that failed.
-    pub message: Option<String>,
-    /// For a crash, the innermost frames in the store's own code.
-    pub frames: Vec<String>,
-    /// When a crashed node logged `message`.
+pub struct FailureCause {
+    /// What went wrong.
+    pub finding: Finding,
+    /// When a crashed node logged the finding's message.
     pub crashed_at: Option<Micros>,
-    /// The log lines around the symptom, if a finding can show them.
+    /// The log lines around the finding.
     pub log_excerpt: Vec<String>,
-}
-
-impl Observation {
-    pub(crate) fn new(symptom: Symptom, what: String) -> Observation {
-        Observation {
-            symptom,
-            what,
-            fault_classes: BTreeSet::new(),
-            message: None,
-            frames: Vec::new(),
-            crashed_at: None,
-            log_excerpt: Vec::new(),
-        }
-    }
 }
 
 /// A group of lines in a run's logs that share a pattern.

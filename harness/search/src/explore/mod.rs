@@ -352,6 +352,13 @@ impl Strategy for Explorer<'_> {
             None => completeness::assess(run, &self.planner.space),
         }
 
+        if run.plan.imaging.is_none() && splitbrain_judge::verification::is_unverified(&run.record)
+        {
+            run.trial.is_complete = false;
+            run.trial.why_incomplete =
+                Some("a known bug kept it from its final checks".to_string());
+        }
+
         findings::diagnose(run, log, &self.planner.space.subject);
         run.trial.is_familiar = findings::is_familiar(log, &run.trial);
         let is_needed = !run.trial.is_cut_short && findings::is_new(log, &run.trial);

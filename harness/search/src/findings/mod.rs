@@ -9,13 +9,13 @@ mod excerpts;
 mod groups;
 mod log_excerpt;
 mod log_lines;
-mod symptoms;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use splitbrain_judge::findings::{Severity, entry};
 use splitbrain_record::{Crash, CrashImage, RunRecord, RunResult, SuiteRecord, units};
 use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun, RunDetail};
 use splitbrain_results::directory::{self, RunDirectory, SuiteDirectory};
@@ -23,7 +23,6 @@ use splitbrain_runner::evaluate::{read_events, read_history};
 
 pub(crate) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
-use self::symptoms::Severity;
 
 use super::campaign::log::Log;
 use super::campaign::trial::{LogLine, Trial};
@@ -150,7 +149,7 @@ fn page_name(index: usize) -> String {
 
 /// Turns a `group` of failures with one cause into a finding for the report. Each case in the group
 /// is one reason why a run failed. The finding shows one case as its example: the best case whose
-/// run still has its files, or else the most severe.
+/// run still has its files, or else the simplest.
 fn describe(
     group: &Group<'_>,
     log: &Log,
@@ -162,33 +161,35 @@ fn describe(
     kept.retain(|case| directory.run(&case.trial.name).path().exists());
 
     let best = kept.iter().min_by_key(|case| ExampleRank::new(case, group));
-    let most_severe = &cases[0];
-    let shown = best.unwrap_or(most_severe);
-    let Case { trial, failure, observation, .. } = shown;
+    let shown = best.unwrap_or(&cases[0]);
+    let Case { trial, failure, cause } = shown;
+    let all: Vec<_> = cases.iter().map(Case::finding).collect();
     let first_seen = cases.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min);
 
     Finding {
-        kind: observation.symptom.clone(),
+        kind: cause.finding.symptom.clone(),
         is_unreadable: shown.is_unreadable(),
-        symptoms: shown.symptoms(),
+        symptoms: failure.symptoms.clone(),
+        entry: entry(&all, &cases[0].trial.name).map(|entry| entry.to_string()),
+        resembles: cause.finding.resembles.as_ref().map(|bug| bug.issue.clone()),
         needs_no_fault: cases.iter().any(Case::needs_no_fault),
         seconds: first_seen,
         plans: group.plans().len(),
         run: trial.name.clone(),
         parts: trial.parts.clone(),
         plan: trial.sentence.clone(),
-        why: observation.what.clone(),
+        why: cause.finding.what.clone(),
         remarks: trial.remarks.clone(),
-        message: observation.message.clone(),
-        frames: observation.frames.clone(),
+        message: cause.finding.message.clone(),
+        frames: cause.finding.frames.clone(),
         log_lines: telling_lines(group, shown, log),
         tried: log.runs_of(&trial.plan).filter(|run| !run.is_cut_short).count(),
         failed: group.failures_of(&trial.plan),
         other_runs: other_runs(&kept, shown),
         directory: directory.run(&trial.name).path().display().to_string(),
         bug_report: page_name(earlier.iter().filter(|other| other.run == trial.name).count()),
-        crashed_at: observation.crashed_at,
-        log_excerpt: observation.log_excerpt.clone(),
+        crashed_at: cause.crashed_at,
+        log_excerpt: cause.log_excerpt.clone(),
         setup: failure.setup.clone(),
         image: trial.cut.as_ref().map(|cut| found_image(&cut.image, log)),
     }
@@ -227,7 +228,7 @@ impl ExampleRank {
             severity: case.severity(),
             crash: case.crash(),
             is_complicated: !case.is_simple_image(),
-            fault_classes: case.observation.fault_classes.len(),
+            fault_classes: case.classes().len(),
             is_single,
         }
     }
@@ -239,13 +240,13 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
     let mut others: Vec<&Case<'_>> = kept.iter().filter(|case| !case.is_like(shown)).collect();
     // An extra symptom may come from a different bug.
     others.sort_by_key(|case| {
-        case.symptoms().iter().all(|symptom| shown.symptoms().contains(symptom))
+        case.failure.symptoms.iter().all(|symptom| shown.failure.symptoms.contains(symptom))
     });
 
     let mut runs = Vec::new();
     for case in others {
         let symptoms =
-            case.symptoms().iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+            case.failure.symptoms.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
         let why = match case.crash() {
             Some(crash) => format!("{symptoms} after a {crash}"),
             None => format!("{symptoms}; {}", case.trial.sentence),
@@ -264,7 +265,12 @@ fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> 
 
     // Leave out fatal lines. Each is quoted separately, and only by its own finding.
     let mut usual = log_lines::usual_patterns(log);
-    usual.extend(log.trials.iter().flat_map(Case::all_of).filter_map(|case| case.line));
+    usual.extend(
+        log.trials
+            .iter()
+            .flat_map(Case::all_of)
+            .filter_map(|case| case.finding().message.as_deref().map(log_lines::pattern)),
+    );
 
     let runs_with = |line: &LogLine| {
         let all = group.0.iter().flat_map(|case| &case.failure.lines);

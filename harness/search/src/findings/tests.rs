@@ -7,7 +7,7 @@ use splitbrain_record::FaultClass::{self, Network, PowerFailure, Restart};
 
 use super::*;
 use crate::campaign::log::{Header, Kind};
-use crate::campaign::trial::{Failure, Observation};
+use crate::campaign::trial::{Failure, FailureCause};
 
 fn passed(plan: &str) -> Trial {
     Trial::new(plan.to_string(), RunResult::Pass, String::new())
@@ -15,12 +15,21 @@ fn passed(plan: &str) -> Trial {
 
 /// Returns a failed run with these anomalies and gates, most severe first.
 fn failed(plan: &str, symptoms: &str, fault_classes: &[FaultClass]) -> Trial {
-    let observation = |name: &str| Observation {
-        fault_classes: fault_classes.iter().copied().collect(),
-        ..Observation::new(name.parse().unwrap(), String::new())
+    let finding = |name: &str| splitbrain_record::Finding {
+        faults: fault_classes.iter().copied().map(splitbrain_record::FaultName::Class).collect(),
+        outage: Some(splitbrain_record::Outage::Cluster),
+        ..splitbrain_record::Finding::new(name.parse().unwrap(), "")
     };
-    let failure =
-        Failure { symptoms: symptoms.split(' ').map(observation).collect(), ..Failure::default() };
+    let findings: Vec<_> = symptoms.split(' ').map(finding).collect();
+
+    let causes = splitbrain_judge::findings::causes(findings.iter()).into_iter().cloned();
+    let failure = Failure {
+        causes: causes
+            .map(|finding| FailureCause { finding, crashed_at: None, log_excerpt: Vec::new() })
+            .collect(),
+        symptoms: findings.iter().map(|finding| finding.symptom.clone()).collect(),
+        ..Failure::default()
+    };
     Trial { result: RunResult::Fail, failure: Some(failure), ..passed(plan) }
 }
 
@@ -31,7 +40,7 @@ fn with(mut trial: Trial, change: impl FnOnce(&mut Failure)) -> Trial {
 
 fn crashed(plan: &str, line: &str, fault_classes: &[FaultClass]) -> Trial {
     with(failed(plan, "no-crash settled", fault_classes), |failure| {
-        failure.symptoms[0].message = Some(line.into())
+        failure.causes[0].finding.message = Some(line.into())
     })
 }
 
@@ -67,7 +76,7 @@ fn crashes_are_grouped_by_their_fatal_line() {
 fn the_same_message_from_two_places_is_two_findings() {
     let crashed_at = |plan, frame: &str| {
         let trial = crashed(plan, "panic: nil pointer dereference", &[Restart]);
-        with(trial, |failure| failure.symptoms[0].frames = vec![frame.to_string()])
+        with(trial, |failure| failure.causes[0].finding.frames = vec![frame.to_string()])
     };
     let trials = [crashed_at("a", "apply"), crashed_at("b", "restore"), crashed_at("c", "apply")];
     assert_eq!(summary(&trials), ["a 2", "b 1"]);
@@ -97,13 +106,22 @@ fn a_run_joins_only_a_finding_with_the_same_worst_symptom() {
 }
 
 #[test]
-fn fault_classes_that_only_some_runs_have_do_not_split_a_finding() {
+fn a_finding_covers_only_the_runs_that_have_all_its_fault_classes() {
     let trials = [
         failed("a", "stale-read", &[Network, Restart]),
         failed("b", "stale-read", &[Network, FaultClass::Clock]),
+        failed("c", "flip-flop", &[Network]),
     ];
-    assert_eq!(summary(&trials), ["a 2"]);
-    assert!(is_familiar(&log(&trials[..1]), &trials[1]));
+    assert_eq!(summary(&trials[..2]), ["a 1", "b 1"]);
+    assert_eq!(summary(&trials), ["c 3"]);
+    assert_eq!(
+        findings(&trials)[0].entry.as_deref(),
+        Some(
+            r#"{ symptoms: [stale-read, flip-flop], under: [network], issue: "flip-flop, found by c" }"#
+        )
+    );
+
+    assert!(is_familiar(&log(&trials[2..]), &trials[1]));
     assert!(!is_familiar(&log(&trials), &failed("c", "lost-write stale-read", &[Network])));
 }
 
@@ -149,8 +167,8 @@ fn a_finding_quotes_no_line_that_a_later_passing_run_has() {
 
 #[test]
 fn two_different_crashes_in_one_run_are_two_findings() {
-    let second = crashed("a", "panic: bad snapshot", &[]).failure.unwrap().symptoms.remove(0);
+    let second = crashed("a", "panic: bad snapshot", &[]).failure.unwrap().causes.remove(0);
     let both =
-        with(crashed("a", "panic: no entry 7", &[]), |failure| failure.symptoms.insert(1, second));
+        with(crashed("a", "panic: no entry 7", &[]), |failure| failure.causes.insert(1, second));
     assert_eq!(findings(&[both]).len(), 2);
 }

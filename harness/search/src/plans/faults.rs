@@ -277,7 +277,7 @@ impl<'a> FaultContext<'a> {
                 schedule.at_most = schedule.at_most.or(Some(self.patience(schedule)));
             }
             // The store may never do what a trigger waits for.
-            schedule.drawn = true;
+            schedule.optional = true;
         }
 
         let all: Vec<&FaultSpec> = faults.iter().chain(steps::unrolled(steps).flatten()).collect();

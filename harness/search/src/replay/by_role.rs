@@ -40,7 +40,7 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
             }
             // The remaining faults never started. A randomly drawn fault is optional, unless it has
             // a label that other faults may refer to.
-            _ if fault.drawn && fault.label.is_none() => {
+            _ if fault.optional && fault.label.is_none() => {
                 notes.push(format!("{skipped} and is left out"))
             }
             _ => {
@@ -123,7 +123,7 @@ mod tests {
     fn a_fault_that_never_began_is_left_out_only_if_it_was_drawn() {
         let plan = planned(
             "  - kill: { node: n1, at: 1s, for: 1s }\n  \
-             - kill: { node: n2, at: 3s, for: 1s, drawn: true }\n  \
+             - kill: { node: n2, at: 3s, for: 1s, optional: true }\n  \
              - kill: { node: n3, at: 5s, when: { acknowledged: 9 }, at-most: 2s, for: 1s }\n",
         );
         let timings = BTreeMap::from([(FaultId(1), timing(1_000_000, &[1]))]);

@@ -101,7 +101,11 @@ impl RecordedFailure {
     pub fn new(recorded: RecordedRun) -> anyhow::Result<RecordedFailure> {
         let symptom = recorded.symptom();
         // A plan with fewer faults may lack the kind that a standard test insists on.
-        let mut plan = PlannedRun { any_of: None, ..recorded.plan.clone() };
+        let mut plan = recorded.plan.clone();
+        // The fault that the test is about may be among those that we remove.
+        if plan.evidence.kind().is_some() {
+            plan.evidence = splitbrain_record::RequiredEvidence::AnyFault;
+        }
 
         match symptom {
             Symptom::Anomaly(kind) => {

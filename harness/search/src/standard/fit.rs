@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
+use splitbrain_record::RequiredEvidence;
 use splitbrain_record::{Obstacle, Use};
 use splitbrain_runner::suite::Run;
 
@@ -231,9 +232,8 @@ fn require_faults(run: &mut Run, test: &Test) {
     let in_steps = run.steps.iter_mut().flat_map(|step| &mut step.faults);
     for spec in in_steps.chain(&mut run.faults) {
         // It's up to the store whether it fails over, or is back in time for a repetition.
-        spec.schedule.drawn = spec.schedule.until.is_some() || spec.schedule.every.is_some();
+        spec.schedule.optional = spec.schedule.until.is_some() || spec.schedule.every.is_some();
     }
 
-    run.optional_faults = test.any_of.is_some();
-    run.any_of = test.any_of;
+    run.evidence = test.any_of.map_or(RequiredEvidence::EveryFault, RequiredEvidence::Any);
 }

@@ -249,6 +249,15 @@ impl Survey {
             ));
         }
 
+        // Each test then hits other nodes, and none is missing from the list.
+        let spared = variant.guarantee.except.iter().filter(|(faults, _)| faults.contains(" of "));
+        let spared: Vec<_> = spared
+            .map(|(faults, why)| {
+                (faults.replace('*', "any fault"), format!("not guaranteed: {why}"))
+            })
+            .collect();
+        unchecked.extend(spared.iter().map(|(faults, why)| (faults.as_str(), why.as_str())));
+
         for (name, why) in unchecked {
             let obstacle = Obstacle::Target(why.to_string());
             self.scope.untested.push(Untested {

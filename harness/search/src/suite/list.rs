@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use splitbrain_judge as judge;
 use splitbrain_record::{RunResult, SuitePlan};
+use splitbrain_reports::text;
 use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -89,6 +90,13 @@ impl Strategy for TestList<'_> {
 
         let took = trial.took;
         if needs_repetition(test, campaign) {
+            // The first attempt may show a failure that the second misses.
+            let runs = &campaign.runs;
+            std::fs::rename(
+                runs.run(&test.name).path(),
+                runs.run(&text::first_attempt(&test.name)).path(),
+            )
+            .ok();
             self.progress.update(turn, move |shown| shown.run_deferred(&record));
         } else if record.result == RunResult::Fail {
             self.progress.out_of_turn().run_ends(&record, took);

@@ -17,7 +17,8 @@ use splitbrain_record::{
     Cause, FileHashes, Goal, RunResult, SuitePlan, SuiteRecord, Untested, Waiver,
 };
 use splitbrain_runner::batch::selection::Part;
-use splitbrain_runner::batch::{Batch, Progress, inputs};
+use splitbrain_runner::batch::{Batch, Progress};
+use splitbrain_runner::inputs;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::loading::TargetSpec;
 

@@ -54,7 +54,8 @@ pub(super) fn render(target: &Json) -> String {
         body += ADD_FAILS;
     }
 
-    let level = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
+    // Nodes that have not joined each other look the same, so only the user can weaken the guarantee.
+    let level = if target["leaders"] == "many" { "# consistency: eventual\n" } else { "" };
     let mut text = format!("{HEADER}suite: standard\n{level}target:\n");
     for line in body.lines() {
         text += format!("  {line}").trim_end();

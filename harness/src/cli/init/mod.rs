@@ -317,7 +317,7 @@ fn describe_findings(target: &Json, probed: Option<&Probed>) -> String {
     if target["leaders"] == "many" {
         add(
             "leaders",
-            "many, because every node claims to be the leader; the suite expects `consistency: eventual`. If there should be one leader, the nodes have not joined each other: add the joins under `after`, and delete those two keys",
+            "many, because every node claims to be the leader. If that is by design, uncomment `consistency: eventual`. If there should be one leader, the nodes have not joined each other: add the joins under `after`, and delete `leaders`",
         );
     } else if target["leader"].is_null() && target["role"].is_null() && target["nodes"] != 1 {
         add(

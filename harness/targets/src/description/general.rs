@@ -51,10 +51,15 @@ pub struct General {
     /// The settings and guarantees for the standard suite and `splitbrain explore`; see
     /// docs/reference/search.md.
     pub explore: Exploration,
-    /// The store's known bugs, which fail no test and no search.
+    /// The bugs that you tolerate in every test and search of this store. `like` does not inherit them.
     #[serde(deserialize_with = "KnownBug::one_or_several")]
     #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
     pub known: Vec<KnownBug>,
+    /// Bugs that a report recognizes and names. They still fail a test, unless its suite has
+    /// `accept-bugs`.
+    #[serde(deserialize_with = "KnownBug::one_or_several")]
+    #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
+    pub bugs: Vec<KnownBug>,
     /// Faults that the store does not support, with the reason.
     #[schemars(with = "BTreeMap<String, String>")]
     pub refuses: BTreeMap<FaultKind, String>,
@@ -106,5 +111,13 @@ impl<'de> Deserialize<'de> for Setting {
             }
             scalar => Ok(Setting { default: template::plain(&scalar), ..Setting::default() }),
         }
+    }
+}
+
+impl super::Description {
+    /// Returns the target's `known` and, if the user `accepts` them, its `bugs`.
+    pub fn tolerated_bugs(&self, accepts: bool) -> Vec<KnownBug> {
+        let accepted = self.general.bugs.iter().filter(|bug| accepts && !bug.artifact);
+        self.general.known.iter().chain(accepted).cloned().collect()
     }
 }

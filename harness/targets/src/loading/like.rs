@@ -96,6 +96,9 @@ impl Source<'_> {
             settings.retain(|name, _| !self.own.general.set.contains_key(name));
         }
 
+        // Another store's tolerance would hide this store's bugs.
+        base.general.known.clear();
+
         let mut whole = to_json(&base);
         if base.has_own_processes() && !self.own.has_own_processes() {
             keep_clients_only(&mut whole, self.own);

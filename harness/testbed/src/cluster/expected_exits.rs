@@ -21,10 +21,6 @@ use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::process::handle::{Exit, Purpose};
 
-/// The C library's error messages for a failing disk (strerror(3)).
-pub(super) const DISK_ERRORS: [&str; 3] =
-    ["No space left on device", "Input/output error", "File too large"];
-
 /// How long we still allow declared exits and safe stops after a heal. For example, a paused node
 /// only notices that its lease has expired once it runs again, and an abort may take a while.
 const AFTER_HEAL: Duration = Duration::from_secs(3);
@@ -54,8 +50,6 @@ pub(super) struct ExpectedExits {
     victims: BTreeMap<NodeId, Victim>,
     /// The nodes that are down after a safe stop, with their exits.
     safe_stops: BTreeMap<NodeId, ExitStatus>,
-    /// The nodes that have ever had a disk fault.
-    ever: BTreeSet<NodeId>,
     /// Each node's latest main process.
     latest: BTreeMap<NodeId, u32>,
     /// The processes that we asked to remove from the cluster, with one entry per allowed exit
@@ -83,7 +77,6 @@ impl ExpectedExits {
     /// [`ExpectedExits::end`].
     pub(super) fn begin(&mut self, node: NodeId, pid: Option<u32>) {
         self.nodes.insert(node);
-        self.ever.insert(node);
         if let Some(pid) = pid {
             self.pids.insert((node, pid));
             self.victims.insert(node, Victim { pid, until: None });
@@ -141,18 +134,6 @@ impl ExpectedExits {
     /// Returns whether an exit of this node could make [`ExpectedExits::needs_restart`] true.
     pub(super) fn may_need_restart(&self, node: NodeId) -> bool {
         !self.by_design.is_empty() || self.may_stop_safely(node) || self.needs_restart(node)
-    }
-
-    /// Returns the log text that reveals a crash when a disk fault would excuse the node's exit
-    /// code. We need this because a Go program exits with 2 after both a nil dereference and a
-    /// deliberate panic.
-    pub(super) fn hidden_crash_marker(&self, node: NodeId) -> Option<&'static str> {
-        self.ever.contains(&node).then_some("panic: runtime error")
-    }
-
-    /// Returns whether a log line reports a disk error that a fault explains.
-    pub(super) fn excuses(&self, node: NodeId, line: &str) -> bool {
-        self.ever.contains(&node) && DISK_ERRORS.iter().any(|error| line.contains(error))
     }
 
     /// Allows the declared exits, until shortly after the matching [`ExpectedExits::end_fault`].
@@ -299,17 +280,6 @@ mod tests {
             ExitCause::Crash,
             "it has rejoined"
         );
-    }
-
-    #[test]
-    fn only_disk_errors_of_a_victim_are_excused_in_logs() {
-        let mut expected = ExpectedExits::default();
-        expected.begin(NodeId(1), Some(7));
-        expected.end(NodeId(1));
-        let full = "PANIC: could not write to log file: No space left on device";
-        assert!(expected.excuses(NodeId(1), full));
-        assert!(!expected.excuses(NodeId(2), full), "it had no disk fault");
-        assert!(!expected.excuses(NodeId(1), "TRAP: FailedAssertion"));
     }
 
     const ABORT: ExitStatus = ExitStatus::Signal(Signal::SIGABRT as i32);

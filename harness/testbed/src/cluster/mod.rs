@@ -20,7 +20,7 @@ mod free_space;
 mod freeze;
 mod launch;
 mod local_commands;
-mod logged_crashes;
+pub mod logged_crashes;
 mod members;
 pub mod preview;
 mod recovery;

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use splitbrain_history::operation::NodeId;
+use splitbrain_judge::findings::disk_error_in;
 use splitbrain_record::Event;
 use splitbrain_results::logs;
 use splitbrain_targets::Membership;
 
 use super::Cluster;
 use super::control::EXIT_GRACE;
-use super::expected_exits::DISK_ERRORS;
 use super::refusals::is_prompt;
 use crate::host::{POLL_INTERVAL, Signal};
 use crate::interface::Testbed as _;
@@ -128,7 +128,7 @@ impl Cluster {
 /// Returns the part of a log line that ends with a disk error's name, if it has one. A structured
 /// log's line is long, and its message comes last.
 fn up_to_disk_error(line: &str) -> Option<String> {
-    let end = DISK_ERRORS.iter().find_map(|error| Some(line.find(error)? + error.len()))?;
+    let end = disk_error_in(line)?;
     let text = logs::printable(line[..end].trim_start(), usize::MAX);
 
     let excess = text.chars().count().saturating_sub(QUOTED_MAX);

@@ -1,8 +1,8 @@
 //! Finds the line in a log that says why a process died. The last line rarely does: Go ends with a
 //! stack frame, Node.js with its version, and MySQL with `[ERROR] Aborting`.
 //!
-//! These are guesses from the wording, so they only title and group failures. No verdict depends on
-//! them.
+//! These are guesses from the wording, so they never decide whether a process crashed. They title and
+//! group crashes, and a known bug's `message` can refer to them.
 
 /// Substrings that mark a line as an error message.
 const ERROR_MARKERS: [&str; 11] = [
@@ -60,12 +60,17 @@ pub(super) fn fatal_line(text: &str) -> Option<String> {
 
     let mut secondary = None;
     for message in messages {
-        if !SECONDARY_PANICS.iter().any(|marker| message.contains(marker)) {
+        if !is_secondary_panic(&message) {
             return Some(message);
         }
         secondary.get_or_insert(message);
     }
     secondary
+}
+
+/// Returns whether a panic only follows from an earlier one.
+pub(crate) fn is_secondary_panic(message: &str) -> bool {
+    SECONDARY_PANICS.iter().any(|marker| message.contains(marker))
 }
 
 /// Returns the fatal message that the line at `index` starts or, for Node.js, ends.
@@ -93,16 +98,12 @@ fn uncaught_in_node(lines: &[&str]) -> Option<String> {
     lines[marker + 1..].iter().find(|line| !line.is_empty()).map(|line| line.to_string())
 }
 
-/// Returns the error that most likely explains a failure without a [`fatal_line`]. `is_routine`
-/// recognizes errors that a healthy node also logs.
-pub(super) fn error_line(text: &str, is_routine: impl Fn(&str) -> bool) -> Option<String> {
+/// Returns the error that most likely explains a failure without a [`fatal_line`].
+pub(super) fn error_line(text: &str) -> Option<String> {
     let lines: Vec<&str> = text.lines().filter(|line| is_shown(line)).collect();
     let is_thrown = |index: usize| is_exception(lines[index]) || ends_traceback(&lines, index);
-    let errors: Vec<usize> = (0..lines.len())
-        .filter(|index| {
-            (is_error(lines[*index]) || is_thrown(*index)) && !is_routine(lines[*index])
-        })
-        .collect();
+    let errors: Vec<usize> =
+        (0..lines.len()).filter(|index| is_error(lines[*index]) || is_thrown(*index)).collect();
 
     // Programs often follow an exception with a generic error that is the same for every cause.
     let exception = errors.iter().rev().take(LAST_ERRORS).find(|index| is_thrown(**index));
@@ -172,7 +173,7 @@ mod tests {
     use super::*;
 
     fn cause(log: &str) -> String {
-        fatal_line(log).or_else(|| error_line(log, |_| false)).unwrap()
+        fatal_line(log).or_else(|| error_line(log)).unwrap()
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! them.
 
 use std::io::{Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use splitbrain_record::{Diagnostic, TargetFailure};
@@ -13,6 +14,7 @@ use splitbrain_results::secret;
 use splitbrain_targets::LOGS;
 
 pub use super::crash_cause::is_error;
+pub(crate) use super::crash_cause::is_secondary_panic;
 use super::crash_cause::{error_line, fatal_line, is_shown};
 use super::stack_trace::own_frames;
 
@@ -25,30 +27,24 @@ const BYTES: u64 = 16 * 1024;
 /// How many bytes we search for a crash's cause. Go can print every goroutine's stack after it.
 const CAUSE_BYTES: u64 = 1024 * 1024;
 
-/// Returns the line that most likely explains why the node in `directory` crashed. We search back to
-/// the log offsets `since`, because the node may have restarted afterwards. `is_routine` recognizes
-/// errors that a healthy node also logs.
-pub fn crash_line(
-    directory: &Path,
-    since: [u64; 2],
-    is_routine: impl Fn(&str) -> bool,
-) -> Option<String> {
-    cause_since(&[0, 1].map(|index| (directory.join(LOGS[index]), since[index])), is_routine)
+/// Returns the line that most likely explains why the node in `directory` crashed. `written` holds the
+/// part of each log that the crashed process wrote.
+pub(crate) fn crash_line(directory: &Path, written: [Range<u64>; 2]) -> Option<String> {
+    cause_in(&[0, 1].map(|index| (directory.join(LOGS[index]), written[index].clone())))
 }
 
-/// Returns the line that most likely explains a failure, given the logs and the offsets at which to
-/// start. A later log takes precedence.
-fn cause_since(logs: &[(PathBuf, u64)], is_routine: impl Fn(&str) -> bool) -> Option<String> {
-    let fatal = |(log, since): &(PathBuf, u64)| fatal_line(&output_since(log, *since, CAUSE_BYTES));
-    logs.iter().rev().find_map(fatal).or_else(|| {
-        let texts: Vec<_> =
-            logs.iter().map(|(log, since)| output_since(log, *since, BYTES)).collect();
-        error_line(&texts.join("\n"), is_routine)
+/// Returns the line that most likely explains a failure, given the logs and the parts to search. A
+/// later log takes precedence.
+fn cause_in(logs: &[(PathBuf, Range<u64>)]) -> Option<String> {
+    let text = |(log, part): &(PathBuf, Range<u64>), limit| output(log, part.clone(), limit);
+    logs.iter().rev().find_map(|log| fatal_line(&text(log, CAUSE_BYTES))).or_else(|| {
+        let texts: Vec<_> = logs.iter().map(|log| text(log, BYTES)).collect();
+        error_line(&texts.join("\n"))
     })
 }
 
 /// Returns the innermost frames in the store's own code, for the crash that logged `line`.
-pub fn crash_frames(directory: &Path, line: &str) -> Vec<String> {
+pub(crate) fn crash_frames(directory: &Path, line: &str) -> Vec<String> {
     let logs = LOGS.map(|log| tail(&directory.join(log), CAUSE_BYTES).unwrap_or_default());
     let mut frames = logs.iter().map(|log| own_frames(&secret::masked(log), &secret::masked(line)));
     frames.rfind(|frames| !frames.is_empty()).unwrap_or_default()
@@ -67,21 +63,20 @@ fn quote(lines: &[String]) -> String {
     }
 }
 
-/// Returns the last `limit` bytes of what was written to a log since the offset `since`.
-fn output_since(log: &Path, since: u64, limit: u64) -> String {
-    let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
-    secret::masked(&tail(log, added.min(limit)).unwrap_or_default())
+/// Returns the last `limit` bytes of a part of a log.
+fn output(log: &Path, part: Range<u64>, limit: u64) -> String {
+    secret::masked(&end_of(log, part, limit).unwrap_or_default())
 }
 
 /// Returns the lines that [`log_tail`] quotes.
 fn last_lines(log: &Path, since: u64) -> Vec<String> {
-    let text = output_since(log, since, BYTES);
+    let text = output(log, since..u64::MAX, BYTES);
     let lines: Vec<&str> = text.lines().map(str::trim_end).filter(|line| is_shown(line)).collect();
     let last = &lines[lines.len().saturating_sub(LINES)..];
 
     let mut shown = Vec::new();
     // A Rust panic's cause is joined from two lines, so we only compare its beginning.
-    if let Some(cause) = cause_since(&[(log.into(), since)], |_| false)
+    if let Some(cause) = cause_in(&[(log.into(), since..u64::MAX)])
         && !last.iter().any(|line| cause.starts_with(line))
     {
         shown.extend([cause, "...".to_string()]);
@@ -109,7 +104,7 @@ impl LogTail {
         let quoted = quote_logs(directory, &stdout, &stderr).to_string();
 
         let last_line = stderr.last().or(stdout.last()).cloned();
-        let error_line = cause_since(&logs, |_| false).or(last_line);
+        let error_line = cause_in(&logs.map(|(log, since)| (log, since..u64::MAX))).or(last_line);
         LogTail { error_line, quoted }
     }
 
@@ -141,11 +136,16 @@ fn quote_logs(directory: &Path, stdout: &[String], stderr: &[String]) -> Diagnos
 
 /// Returns a file's last `limit` bytes.
 pub fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
+    end_of(log, 0..u64::MAX, limit)
+}
+
+fn end_of(log: &Path, part: Range<u64>, limit: u64) -> std::io::Result<String> {
     let mut file = nofollow::open(log, Access::Read)?;
-    let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(limit)))?;
+    let end = part.end.min(file.metadata()?.len());
+    let start = part.start.max(end.saturating_sub(limit));
+    file.seek(SeekFrom::Start(start))?;
     let mut bytes = Vec::new();
-    file.take(limit).read_to_end(&mut bytes)?;
+    file.take(end.saturating_sub(start)).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -179,7 +179,7 @@ mod tests {
         let log = format!("{earlier}ERROR the log is corrupt\n");
         std::fs::write(directory.path().join(LOGS[1]), log).unwrap();
 
-        let line = crash_line(directory.path(), [0, earlier.len() as u64], |_| false);
+        let line = crash_line(directory.path(), [0..0, earlier.len() as u64..u64::MAX]);
 
         assert_eq!(line.as_deref(), Some("ERROR the log is corrupt"));
     }

@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    Cause, Check, CheckName, Convergence, FaultEnding, Metric, Outcome, Phase, Proof, Settling,
-    units,
+    Cause, Check, CheckName, Convergence, Event, FaultEnding, Finding, Metric, Outcome, Phase,
+    Proof, Settling, units,
 };
 
-use crate::facts::{Crash, Facts};
+use super::time_limits::{missed, missed_despite_extension};
+use crate::facts::Facts;
+use crate::findings::crashes::Crash;
 use crate::measure::serving::time_of;
 use crate::measure::{END, Window};
-use crate::{tolerated, wording};
+use crate::wording;
 
 /// Returns the built-in gates. The first broken gate is reported as the reason for the result, so
 /// `came-back` goes first: it explains a crash better than `no-crash` does.
@@ -44,54 +46,48 @@ pub(crate) fn came_back(run: &Facts<'_>) -> Vec<Check> {
             Window { from: fault.requested.unwrap_or_default(), to: fault.failed.unwrap_or(END) };
         let mut crashed = crashed_in(active, run);
         crashed.retain(|node| fault.victims.contains(node));
-        checks.push(missed_recovery(run, what, crashed, wait.unwrap_or_default()));
+        let proof = Proof {
+            crashed,
+            stalled: fault.victims.iter().copied().collect(),
+            at: fault.failed,
+            message: Some(failure.summary.clone()),
+            ..Proof::new(what)
+        };
+        checks.push(missed_recovery(run, proof, wait.unwrap_or_default()));
     }
 
     if let Some((failed, why)) = run.restart_failure {
         let what = format!("after the final restart of all nodes, {why}");
         let wait =
             Window { from: time_of(run.events, Phase::Restart).unwrap_or(failed), to: failed };
-        checks.push(missed_recovery(run, what, crashed_in(wait, run), wait));
+        let message = why.lines().next().map(str::to_string);
+        let proof =
+            Proof { crashed: crashed_in(wait, run), at: Some(failed), message, ..Proof::new(what) };
+        checks.push(missed_recovery(run, proof, wait));
     }
     checks
 }
 
 fn crashed_in(period: Window, run: &Facts<'_>) -> BTreeSet<NodeId> {
-    let is_within = |crash: &&Crash| crash.at.is_some_and(|at| period.touches(at, at));
+    let is_within = |crash: &&Crash| crash.exited().is_some_and(|at| period.touches(at, at));
     run.crashes.iter().filter(is_within).map(|crash| crash.node).collect()
 }
 
 /// Returns the check for a store that did not recover during `wait`. A slow machine can excuse
-/// this, but not if any node `crashed`.
-fn missed_recovery(
-    run: &Facts<'_>,
-    what: String,
-    crashed: BTreeSet<NodeId>,
-    wait: Window,
-) -> Check {
-    let outcome = if crashed.is_empty() {
-        run.too_late(&what, wait)
-    } else {
-        Outcome::Broken(Proof { summary: what, crashed, ..Proof::default() })
-    };
+/// this, but not if any node crashed.
+fn missed_recovery(run: &Facts<'_>, proof: Proof, wait: Window) -> Check {
+    let outcome =
+        if proof.crashed.is_empty() { missed(run, proof, wait) } else { Outcome::Broken(proof) };
     Check::new(CheckName::CameBack, "every node recovers from a fault", outcome)
 }
 
-/// Returns one check for the crashes that fail the run, and another for the tolerated crashes.
+/// Returns a check for each distinct crash, since each may have its own excuse.
 pub(crate) fn no_crash(run: &Facts<'_>) -> Vec<Check> {
-    let may_crash = tolerated::expectation(run, &[]).may_crash;
-    let (tolerated, unexpected): (Vec<&Crash>, Vec<&Crash>) =
-        run.crashes.iter().partition(|crash| may_crash.contains(&crash.node));
-
-    let mut outcomes = Vec::new();
-    if !unexpected.is_empty() {
-        outcomes.push(crash_proof(&unexpected));
-    } else if let Some(exit) = &run.doubtful_exit {
-        outcomes.push(Outcome::Unknown(Cause::NoResponse, exit.clone()));
-    }
-    if !tolerated.is_empty() {
-        outcomes.push(crash_proof(&tolerated));
-    }
+    let proof = |crash: &Finding| Proof { crashed: crash.nodes.clone(), ..Proof::new(&crash.what) };
+    let mut outcomes: Vec<Outcome> =
+        run.crashes_found.iter().map(proof).map(Outcome::Broken).collect();
+    outcomes
+        .extend(run.doubtful_exit.clone().map(|exit| Outcome::Unknown(Cause::NoResponse, exit)));
     if outcomes.is_empty() {
         outcomes.push(Outcome::Held("0".to_string()));
     }
@@ -100,12 +96,20 @@ pub(crate) fn no_crash(run: &Facts<'_>) -> Vec<Check> {
     outcomes.into_iter().map(check).collect()
 }
 
-fn crash_proof(crashes: &[&Crash]) -> Outcome {
-    Outcome::Broken(Proof {
-        summary: crashes.iter().map(|crash| crash.what.as_str()).collect::<Vec<_>>().join(", "),
-        crashed: crashes.iter().map(|crash| crash.node).collect(),
-        ..Proof::default()
-    })
+/// Returns the gate `settled` as broken if the cluster has not settled, whoever is to blame.
+pub(crate) fn unsettled(run: &Facts<'_>) -> Vec<Check> {
+    let Some(Settling::Never { behind, why }) = run.settling else { return Vec::new() };
+    vec![Check::new(CheckName::Settled, "", Outcome::Broken(never_settled(behind, why, run)))]
+}
+
+fn never_settled(behind: &[NodeId], why: &str, run: &Facts<'_>) -> Proof {
+    let given_up = run.events.iter().rfind(|record| matches!(record.event, Event::Settling(_)));
+    Proof {
+        stalled: behind.iter().copied().collect(),
+        at: given_up.map(|record| record.us),
+        message: Some(why.to_string()),
+        ..Proof::new(format!("not in time: {why}"))
+    }
 }
 
 /// Requires that every node responds and, if the nodes report log positions, has caught up.
@@ -123,8 +127,8 @@ fn settled(run: &Facts<'_>) -> Check {
                 outcome,
             );
         }
-        Some(Settling::Never { why, .. }) => {
-            run.too_late_despite_extension(&format!("not in time: {why}"), run.after_faults())
+        Some(Settling::Never { behind, why }) => {
+            missed_despite_extension(run, never_settled(behind, why, run), run.after_faults())
         }
         None => Facts::not_reached(),
     };
@@ -156,7 +160,9 @@ fn converged(run: &Facts<'_>) -> Option<Check> {
         {
             Outcome::Unknown(Cause::Imprecise, observed)
         }
-        Some(Convergence::After { .. } | Convergence::Never { .. }) => run.too_slow(&observed),
+        Some(Convergence::After { .. } | Convergence::Never { .. }) => {
+            run.too_slow(Proof::new(observed))
+        }
         Some(Convergence::Unknown { .. }) | None => run.unknown(Cause::NoResponse, &observed),
     };
     let rule =

@@ -137,7 +137,7 @@ fn around_faults(run: &Facts<'_>) -> Option<Check> {
     // A fault that hits the initial startup is over before any command runs.
     let in_load =
         run.faults.iter().filter(|fault| fault.healed.is_none_or(|at| at >= run.load().from));
-    let (mixed, listed): (Vec<_>, Vec<_>) = in_load.partition(|fault| fault.from_mix);
+    let (mixed, listed): (Vec<_>, Vec<_>) = in_load.partition(|fault| fault.optional);
 
     let best_of_mix = mixed.into_iter().filter_map(|fault| weaker_side(fault, run)).max();
     let (count, mut observed) =

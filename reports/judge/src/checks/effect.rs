@@ -8,16 +8,17 @@
 use std::collections::BTreeSet;
 
 use splitbrain_history::operation::Key;
+use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_record::{Effect, Event, FaultRecord, OnData};
 
 use crate::facts::Facts;
-use crate::measure::failover;
+use crate::measure::{self, MeasureInput, failover};
 
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
 
 /// Returns a fault's effect. If `has_anomaly` is set, the faults evidently reached the data,
 /// wherever the store keeps it.
-pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Effect {
+fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Effect {
     if let Some(why) = run.network.evading(&fault.links) {
         return Effect::None(why);
     }
@@ -116,4 +117,23 @@ fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
         run.history.operations.iter().filter(|write| Some(write.invoked.at) < task.healed);
     let writes = earlier.filter(|write| !write.op.is_read() && write.reply().is_some());
     !writes.flat_map(|write| write.op.keys()).any(|key| moved.contains(key))
+}
+
+/// Returns the faults with their effects and measurements filled in.
+pub(crate) fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord> {
+    // A tolerated anomaly must not stand in for the evidence that a pass needs.
+    let has_anomaly = run.setup.known.is_empty()
+        && judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
+    let with_effect = |fault: &FaultRecord| FaultRecord {
+        effect: assess(fault, run, has_anomaly),
+        ..fault.clone()
+    };
+    let faults = &run.faults.iter().map(with_effect).collect::<Vec<_>>();
+
+    if !run.has_history() {
+        return faults.clone();
+    }
+
+    let Facts { history, events, .. } = *run;
+    measure::measured_faults(MeasureInput { history, load: run.load(), events, faults, judgements })
 }

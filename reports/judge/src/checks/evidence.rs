@@ -89,7 +89,8 @@ pub(crate) fn fault_checks(run: &Facts<'_>, faults: &[FaultRecord]) -> Vec<Check
     }
 
     let mut faults = schedule::without_missed_attempts(faults);
-    let mut checks = schedule::checks(&faults, run.setup.any_of, run.live_check.stopped.is_some());
+    let mut checks =
+        schedule::checks(&faults, run.setup.evidence.kind(), run.live_check.stopped.is_some());
     if run.has_history() {
         let served = served(run, &faults);
         // A fault that was healed before the load began cannot overlap with any request.
@@ -330,8 +331,8 @@ fn served(run: &Facts<'_>, faults: &[FaultRecord]) -> Option<Check> {
     let count = |fault: &FaultRecord| {
         Some((coverage::succeeded_in(run.history, window_around(fault, run)?), fault.id))
     };
-    let listed = best_of_each_step(faults.iter().filter(|fault| !fault.from_mix), count);
-    let best_of_mix = faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
+    let listed = best_of_each_step(faults.iter().filter(|fault| !fault.optional), count);
+    let best_of_mix = faults.iter().filter(|fault| fault.optional).filter_map(count).max();
     let (lowest, fault) = listed.into_iter().chain(best_of_mix).min()?;
 
     let rule = format!("successes just before or during each fault >= {AROUND_EACH_FAULT}");

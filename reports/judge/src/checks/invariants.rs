@@ -10,7 +10,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
     Check, CheckName, Decrease, Event, EventRecord, FaultId, FaultRecord, Invariant, Leadership,
-    OnData, Outcome, ProcessChange, units,
+    OnData, Outcome, ProcessChange, Proof, units,
 };
 
 use crate::facts::Facts;
@@ -44,7 +44,7 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     for &invariant in Invariant::ALL.iter().filter(|one| run.setup.invariants.contains(one)) {
         let violations = find_violations(invariant, events, &run.faults);
         let outcome =
-            describe(&violations, run).map_or(Outcome::Held(held.clone()), Outcome::broken);
+            describe(&violations, run).map_or(Outcome::Held(held.clone()), Outcome::Broken);
         gates.push(Check::new(CheckName::Invariant(invariant), rule(invariant), outcome));
     }
     gates
@@ -91,14 +91,14 @@ fn find_violations(
 }
 
 /// Describes the first violation; `None` if there is none.
-fn describe(violations: &[Violation], run: &Facts<'_>) -> Option<String> {
+fn describe(violations: &[Violation], run: &Facts<'_>) -> Option<Proof> {
     let Violation { at, what } = violations.iter().min()?;
     let mut observed = format!("{what}{}", last_fault(run, *at));
     if violations.len() > 1 {
         observed += &format!("; {} more", violations.len() - 1);
     }
 
-    Some(observed)
+    Some(Proof { at: Some(*at), ..Proof::new(observed) })
 }
 
 fn leaderships(events: &[EventRecord]) -> impl Iterator<Item = (Micros, Leadership)> {

@@ -25,4 +25,5 @@ pub(crate) mod recovery;
 pub(crate) mod schedule;
 pub(crate) mod serving;
 pub mod shards;
+mod time_limits;
 pub(crate) mod user_checks;

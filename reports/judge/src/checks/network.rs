@@ -95,6 +95,9 @@ impl<'a> Network<'a> {
                 NetworkFinding::AddedAddress { node, .. } => {
                     (node, "let the nodes use only the addresses that the engine assigns")
                 }
+                NetworkFinding::UncutCaller { node, .. } => {
+                    (node, "a peer behind a node port or a gateway escapes the cut; make the peers use pod or cluster IPs")
+                }
                 _ => return None,
             };
             let mut peer_links = self.faulty_links.iter().filter(|link| link.is_between_nodes());

@@ -10,10 +10,11 @@
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    Bound, Cause, Check, CheckName, Comparison, FaultRecord, Interval, Leaders, units,
+    Bound, Cause, Check, CheckName, Comparison, FaultRecord, Interval, Leaders, Outcome, units,
 };
 
 use super::reading::{Limit, Reading};
+use super::time_limits::missed_despite_extension;
 use crate::facts::Facts;
 use crate::measure::progress::{self, MajorityWindow};
 use crate::measure::{END, Window};
@@ -44,13 +45,8 @@ pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
     Some(match longest_wait(run, bound) {
         Some(reading) => {
             let gate = reading.gate(run, CheckName::Progress, rule, limit);
-            if !gate.outcome.is_broken() {
-                return Some(gate);
-            }
-            Check {
-                outcome: run.too_late_despite_extension(gate.outcome.text(), run.load()),
-                ..gate
-            }
+            let Outcome::Broken(proof) = gate.outcome else { return Some(gate) };
+            Check { outcome: missed_despite_extension(run, proof, run.load()), ..gate }
         }
         None => {
             let why = "no connected majority got writes for long enough";

@@ -2,7 +2,7 @@
 
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    Bound, Cause, Check, CheckName, Comparison, Interval, Measurement, Outcome, Unit, units,
+    Bound, Cause, Check, CheckName, Comparison, Interval, Measurement, Outcome, Proof, Unit, units,
 };
 
 use crate::facts::Facts;
@@ -54,7 +54,9 @@ impl Reading {
 
         let outcome = match candidates.map(|value| comparison.holds(value, limit)) {
             [true, true, true] => Outcome::Held(text),
-            [false, false, false] => run.too_slow(&text),
+            [false, false, false] => {
+                run.too_slow(Proof { at: run.load.map(|load| load.to), ..Proof::new(text) })
+            }
             _ => run.unknown(Cause::Imprecise, &(text + &hidden_doubts(run))),
         };
 
@@ -64,6 +66,7 @@ impl Reading {
             rule,
             outcome,
             measurement: Some(Measurement { unit, limit, at_least, at_most }),
+            excuse: None,
         }
     }
 }

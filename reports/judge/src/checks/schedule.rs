@@ -63,7 +63,7 @@ fn count_effective(faults: &[FaultRecord]) -> String {
 fn why_untested(fault: &FaultRecord) -> Option<String> {
     match &fault.effect {
         Effect::Seen(_) => None,
-        Effect::Skipped(_) if fault.from_mix => None,
+        Effect::Skipped(_) if fault.optional => None,
         Effect::Skipped(why) => {
             Some(format!("fault {} ({}) never began, because {why}", fault.id.0, fault.kind))
         }
@@ -73,7 +73,7 @@ fn why_untested(fault: &FaultRecord) -> Option<String> {
 
 /// Reports the listed faults that were healed before their `until` was met, if there are any.
 fn waits(faults: &[FaultRecord]) -> Option<Check> {
-    let listed = faults.iter().filter(|fault| !fault.from_mix);
+    let listed = faults.iter().filter(|fault| !fault.optional);
     let mut unmet =
         listed.filter_map(|fault| Some((fault.id, fault.end_wait.as_ref()?.why_unmet()?)));
     let (id, why) = unmet.next()?;
@@ -105,7 +105,7 @@ mod tests {
     }
 
     fn drawn(fault: FaultRecord) -> FaultRecord {
-        FaultRecord { from_mix: true, ..fault }
+        FaultRecord { optional: true, ..fault }
     }
 
     fn unknown(faults: &[FaultRecord]) -> Vec<CheckName> {

@@ -1,18 +1,25 @@
 //! The `serving` gate: whatever worked before the faults must work after them.
 
-use splitbrain_record::{Cause, Check, CheckName, Outcome, Phase, units};
+use splitbrain_record::{Cause, Check, CheckName, Outcome, Phase, Proof, units};
 
+use super::time_limits::{has_prompt_errors, missed_despite_extension};
 use crate::facts::Facts;
+use crate::findings::template;
 use crate::measure::serving::{self, Deadline, Service, time_of};
 
-/// Evaluates the `serving` gate.
-pub(crate) fn gate(run: &Facts<'_>) -> Check {
+/// Evaluates the gate. It has a check for each distinct failure, since a known bug may cover only one.
+pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     let nodes =
         run.setup.has_load_after_heal().then(|| serving::judge_nodes(run.events, run.history));
     let keys = serving::judge_keys(run.events, run.history);
 
     let outcome = match serving::worst(nodes.into_iter().chain([keys])) {
-        Service::Failed(what) => run.too_late_despite_extension(&what, run.after_faults()),
+        Service::Failed(proofs) => {
+            return distinct(proofs)
+                .into_iter()
+                .map(|proof| check(missed(proof, run), run))
+                .collect();
+        }
         _ if run.is_cut_short() => Facts::not_reached(),
         Service::Unproven(_) if time_of(run.events, Phase::Rewrite).is_none() => {
             run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem")
@@ -20,8 +27,46 @@ pub(crate) fn gate(run: &Facts<'_>) -> Check {
         Service::Unproven(why) => run.unknown(Cause::TooLittleLoad, &why),
         Service::Restored => Outcome::Held("as before".to_string()),
     };
+    vec![check(outcome, run)]
+}
 
+/// Returns the gate as broken wherever the load was not served after the heal, whoever is to blame.
+pub(crate) fn unserved_load(run: &Facts<'_>) -> Vec<Check> {
+    let must_serve = !run.setup.needs_operator && run.setup.has_load_after_heal();
+    match must_serve.then(|| serving::judge_nodes(run.events, run.history)) {
+        Some(Service::Failed(proofs)) => {
+            distinct(proofs).into_iter().map(|proof| check(Outcome::Broken(proof), run)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn check(outcome: Outcome, run: &Facts<'_>) -> Check {
     let limit = units::duration(Deadline::limit(run.setup));
     let rule = format!("nodes and keys serve again by the end, or {limit} after the heal");
     Check::new(CheckName::Serving, rule, outcome)
+}
+
+fn missed(proof: Proof, run: &Facts<'_>) -> Outcome {
+    if has_prompt_errors(run, &proof, run.after_faults()) {
+        return run.too_slow(proof);
+    }
+    missed_despite_extension(run, proof, run.after_faults())
+}
+
+/// Joins the failures that differ only in their nodes and keys.
+fn distinct(proofs: Vec<Proof>) -> Vec<Proof> {
+    let pattern = |proof: &Proof| proof.message.as_deref().and_then(template);
+
+    let mut distinct: Vec<Proof> = Vec::new();
+    for proof in proofs {
+        match distinct.iter_mut().find(|first| pattern(first) == pattern(&proof)) {
+            Some(first) => {
+                first.stalled.extend(proof.stalled);
+                first.keys.extend(proof.keys);
+            }
+            None => distinct.push(proof),
+        }
+    }
+    distinct
 }

@@ -10,7 +10,7 @@ use std::fmt;
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Check, CheckName, RunRecord, RunResult, Symptom};
+use splitbrain_record::{Check, CheckName, Excuse, RunRecord, RunResult, Symptom};
 
 use super::main_anomaly::main_anomaly;
 
@@ -19,10 +19,16 @@ use super::main_anomaly::main_anomaly;
 pub fn symptom_of(run: &RunRecord) -> Symptom {
     let anomaly = main_anomaly(&run.judgements, run.main_kind());
     let anomaly = anomaly.map(|shown| Symptom::Anomaly(shown.anomaly.kind));
-    let new_anomaly = anomaly.clone().filter(|symptom| !run.expectation.allows(symptom));
-    let new_gate = run.gates().flat_map(|gate| run.expectation.unexpected(gate)).next();
-    let any_gate = run.gates().flat_map(Check::symptoms).next();
+    let new_anomaly = anomaly.clone().filter(|symptom| run.fails_for(symptom));
+    let new_gate = run.gates().filter(|gate| gate.is_failure()).flat_map(Check::symptoms).next();
+    let any_gate = symptoms(run).find(|symptom| symptom.anomaly().is_none());
     new_anomaly.or(new_gate).or(anomaly).or(any_gate).unwrap_or(Symptom::Anything)
+}
+
+/// Returns a single workload's anomalies and broken gates. A safe stop is correct behavior.
+fn symptoms(run: &RunRecord) -> impl Iterator<Item = Symptom> {
+    let checks = run.checks.iter().filter(|check| check.excuse != Some(Excuse::SafeStop));
+    checks.flat_map(Check::symptoms)
 }
 
 /// Counts how many of the decided runs show the symptom.
@@ -66,7 +72,9 @@ fn was_observed_by_workload(symptom: &Symptom, run: &RunRecord) -> Option<bool> 
         {
             false
         }
-        Symptom::Check(name) => !run.has_held(name),
+        Symptom::Check(name) => {
+            !run.has_held(name) && !run.check(name).is_some_and(|check| check.outcome.is_broken())
+        }
         // A different kind of anomaly also counts as decided, since the checkers saw the whole
         // history.
         Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,
@@ -76,8 +84,7 @@ fn was_observed_by_workload(symptom: &Symptom, run: &RunRecord) -> Option<bool> 
 
 /// Returns whether a single workload's record has this anomaly or broken gate.
 fn is_in(symptom: &Symptom, run: &RunRecord) -> bool {
-    let mut symptoms = run.checks.iter().flat_map(Check::symptoms);
-    symptoms.any(|found| found == *symptom || *symptom == Symptom::Anything)
+    symptoms(run).any(|found| found == *symptom || *symptom == Symptom::Anything)
 }
 
 /// Returns the time from the load's start to the first anomalous operation with this symptom.

@@ -11,8 +11,8 @@ mod tolerated;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splitbrain_history::jsonl;
-use splitbrain_record::{Event, ExecutionEnd, json};
+use splitbrain_history::{History, jsonl};
+use splitbrain_record::*;
 
 use super::*;
 
@@ -165,7 +165,7 @@ fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
 
 #[test]
 fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
-    let without_effect = r#"{"fault-ended":{"id":2,"kind":"pause","description":"n3","victims":[],"leaders":[],"links":[],"planned":4000000,"effect":{"skipped":"the load had ended"}}}"#;
+    let without_effect = r#"{"fault-ended":{"id":2,"kind":"pause","form":"","on_links":"cut","description":"n3","victims":[],"leaders":[],"links":[],"planned":4000000,"effect":{"skipped":"the load had ended"}}}"#;
     let as_trial = |added: &[&str]| {
         let record = judge_case("pass", &[], added);
         assert_eq!(record.result, RunResult::Undecided, "{}", record.why);
@@ -424,7 +424,7 @@ fn the_wait_for_tcp_before_the_audit_does_not_help_the_gate_convergence() {
 
 #[test]
 fn a_canary_fails_on_a_crash_unless_the_suite_allows_it() {
-    let crash = [r#"{"crash-logged":{"node":"n1","line":"panic"}}"#];
+    let crash = [r#"{"crash-logged":{"node":"n1","line":"panic","is_listed":true}}"#];
     let allowed = (r#""has_backup""#, r#""may_break":["no-crash"],"has_backup""#);
 
     assert_eq!(judge_case("canary", &[], &crash).result, RunResult::Fail);

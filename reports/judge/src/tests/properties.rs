@@ -1,16 +1,20 @@
-//! Property tests over every run in `tests/runs/`: adding doubt never makes a run pass.
+//! Property tests over every run in `tests/runs/`: adding doubt never makes a run pass, and no
+//! excuse hides a finding that it doesn't match.
 
 use rand::{Rng, RngExt};
+use serde_json::json;
 use splitbrain_history::operation::{self, NodeId, Reason};
 use splitbrain_history::seed::Seed;
 use splitbrain_history::{History, Micros, Operations};
 use splitbrain_record::testing::fault;
 use splitbrain_record::{
-    Effect, Event, EventRecord, FaultRecord, Link, OnLinks, RunRecord, RunResult,
+    Effect, Event, EventRecord, FaultRecord, KnownBug, Link, OnLinks, RequiredEvidence, RunRecord,
+    RunResult, Symptom,
 };
 
 use super::{case_names, load_case};
 use crate::evaluate;
+use crate::findings::describe::breaks;
 
 const VARIANTS_PER_RUN: u64 = 40;
 
@@ -138,4 +142,75 @@ fn lose_final_reads(run: &mut Run, node: NodeId) {
         read.outcome = operation::Outcome::Fail(Reason::new("timeout"));
     }
     run.history.operations = Operations::new(operations).unwrap();
+}
+
+/// Returns an entry for `known` with a random symptom, which may or may not appear.
+fn random_bug(random: &mut dyn Rng, seen: &[Symptom]) -> KnownBug {
+    let others = ["stale-read", "divergence", "came-back", "serving", "no-crash", "lost-write"];
+    let mut symptoms: Vec<String> =
+        seen.iter().filter(|symptom| KnownBug::can_name(symptom)).map(Symptom::to_string).collect();
+    symptoms.extend(others.map(String::from));
+
+    let symptom = &symptoms[random.random_range(0..symptoms.len())];
+    // Only a crash's entry could match the crash that the test adds.
+    let message = (symptom == "no-crash").then_some("exit");
+    serde_json::from_value(json!({ "symptoms": symptom, "message": message, "issue": "#7" }))
+        .unwrap()
+}
+
+#[test]
+fn a_finding_that_no_row_matches_fails_its_run_whatever_else_is_excused() {
+    let (mut excused, mut failed) = (0, 0);
+    for name in case_names() {
+        let (events, history) = load_case(&name, &[]);
+        let original = evaluate(&events, &history).unwrap().record;
+        let seen: Vec<Symptom> =
+            original.findings.iter().map(|finding| finding.symptom.clone()).collect();
+        let run = Run { events, history, original };
+
+        for seed in 0..VARIANTS_PER_RUN / 4 {
+            let (mut run, random) = (run.clone(), &mut Seed(seed).stream(&name));
+            let Event::Setup(setup) = &mut run.events[0].event else { panic!("no setup") };
+            setup.known =
+                (0..random.random_range(0..5)).map(|_| random_bug(random, &seen)).collect();
+            if random.random() {
+                setup.evidence = RequiredEvidence::AnyFault;
+            }
+            let (from, to) = run.part_of_load(random);
+            run.add(to, Event::Starved(Micros(to - from)));
+            run.add(to, Event::SafeStop { node: NodeId(1), how: "stopped".into(), line: None });
+
+            // Each broken check has a finding, and a finding without an excuse decides the result.
+            let judged = evaluate(&run.events, &run.history).unwrap().record;
+            let mut broken = judged.checks.iter().filter(|check| check.outcome.is_broken());
+            assert!(
+                broken.all(|check| judged.findings.iter().any(|finding| breaks(finding, check)))
+            );
+            if judged.failures().next().is_some() {
+                assert_eq!(judged.result, RunResult::Fail, "{name}, seed {seed}");
+                failed += 1;
+            }
+            excused += usize::from(
+                judged.result == RunResult::Pass && !judged.known_bugs_seen().is_empty(),
+            );
+
+            let line = "panic: a new bug".to_string();
+            run.add(
+                from,
+                Event::CrashLogged {
+                    node: NodeId(1),
+                    start: Some(99),
+                    line,
+                    frames: Vec::new(),
+                    is_listed: true,
+                },
+            );
+            let with_new_bug = evaluate(&run.events, &run.history).unwrap().record;
+            assert_eq!(with_new_bug.result, RunResult::Fail, "{name}, seed {seed}");
+        }
+    }
+    assert!(
+        excused >= 10 && failed >= 10,
+        "{excused} passed with a known bug, and {failed} failed"
+    );
 }

@@ -17,6 +17,11 @@ fn suite(plan: SuitePlan, runs: Vec<RunRecord>) -> SuiteRecord {
     SuiteRecord { plan, runs, ..sample_suite("release-gate") }
 }
 
+/// Concludes a suite whose tests are these runs.
+pub(super) fn concluded(runs: Vec<RunRecord>) -> SuiteRecord {
+    conclude(suite(SuitePlan::for_tests(runs.iter().map(|run| &run.name)), runs))
+}
+
 /// Returns a search with one goal per list. Each goal has discarded runs with the listed results.
 fn search(goals: &[&[RunResult]]) -> SuiteRecord {
     let mut search = suite(SuitePlan::default(), Vec::new());

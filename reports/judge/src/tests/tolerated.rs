@@ -5,7 +5,8 @@ use splitbrain_record::RunResult::{self, Fail, Pass, Undecided};
 use super::*;
 
 /// A crash on n2. In the `crash` case, it is n3 that crashes.
-const OTHER_CRASH: &str = r#"{"crash-logged":{"node":"n2","line":"panic: bad snapshot"}}"#;
+const OTHER_CRASH: &str =
+    r#"{"crash-logged":{"node":"n2","line":"panic: bad snapshot","is_listed":true}}"#;
 const NEVER_SETTLED: &str = r#"{"settling":{"never":{"behind":["n1"],"why":"n1 has no leader"}}}"#;
 
 /// Gives a run one known bug with these keys.
@@ -32,17 +33,17 @@ fn a_known_bug_hides_no_other_symptom_and_no_doubt() {
 }
 
 #[test]
-fn a_stall_is_covered_by_a_worse_stall_but_not_by_a_known_loss() {
+fn a_known_bug_that_did_not_appear_covers_none_of_its_consequences() {
     let result = |symptom: &str| {
         let entry = known(&format!(r#""symptoms":"{symptom}""#));
         judge_case("pass", &[entry], &[NEVER_SETTLED]).result
     };
 
-    assert_eq!(["serving", "settled"].map(result), [Pass; 2]);
-    assert_eq!(["progress", "lost-write"].map(result), [Fail; 2]);
+    assert_eq!(result("settled"), Pass);
+    assert_eq!(["came-back", "serving", "progress", "lost-write"].map(result), [Fail; 4]);
 }
 
-fn result_without_final_reads(case: &str, edits: &[Edit], added: &[&str]) -> RunResult {
+fn without_final_reads(case: &str, edits: &[Edit], added: &[&str]) -> RunRecord {
     let (mut events, _) = load_case(case, edits);
     let us = events[events.len() - 1].us;
     for event in added {
@@ -54,7 +55,11 @@ fn result_without_final_reads(case: &str, edits: &[Edit], added: &[&str]) -> Run
     let load: String =
         lines.split_inclusive('\n').take_while(|line| !line.contains("final")).collect();
     let history = History { complete: true, ..jsonl::read(load.as_bytes()).unwrap() };
-    evaluate(&events, &history).unwrap().record.result
+    evaluate(&events, &history).unwrap().record
+}
+
+fn result_without_final_reads(case: &str, edits: &[Edit], added: &[&str]) -> RunResult {
+    without_final_reads(case, edits, added).result
 }
 
 #[test]
@@ -66,23 +71,90 @@ fn only_a_known_stall_excuses_missing_final_reads() {
 }
 
 #[test]
-fn a_known_crash_excuses_missing_final_reads_only_if_the_survivors_wait_for_a_promotion() {
+fn a_known_crash_excuses_missing_final_reads_only_if_the_survivors_need_not_serve() {
     let bug = known(r#""symptoms":"no-crash","log":"no entry""#);
     let no_failover = (r#""guarantees_progress":true"#, r#""guarantees_progress":false"#);
-    let result = |edits: &[Edit], followers: &[&str]| {
-        let follows = |node| format!(r#"{{"role":{{"node":"{node}","role":"follower"}}}}"#);
-        let mut added: Vec<String> = followers.iter().map(follows).collect();
-        added.push(logged("n3", "no entry"));
+    let judge = |edits: &[Edit]| without_final_reads("crash", edits, &[&logged("n3", "no entry")]);
 
-        let added: Vec<&str> = added.iter().map(String::as_str).collect();
-        result_without_final_reads("crash", edits, &added)
+    let unread = judge(&[bug, no_failover]);
+    assert!(unread.result == Pass && verification::is_unverified(&unread), "{}", unread.why);
+    assert_eq!(judge(&[bug]).result, Undecided);
+}
+
+#[test]
+fn an_unverified_test_needs_another_with_the_same_kind_of_fault() {
+    let unverified =
+        without_final_reads("pass", &[known(r#""symptoms":"settled""#)], &[NEVER_SETTLED]);
+    let with_fault = |run: &RunRecord, name: &str, kind| {
+        let mut run = RunRecord { name: name.to_string(), ..run.clone() };
+        run.faults.iter_mut().for_each(|fault| fault.kind = kind);
+        run
+    };
+    let verified = judge_case("pass", &[], &[]);
+    let result = |kind, other: &RunRecord| {
+        super::suite::concluded(vec![with_fault(&unverified, "first", kind), other.clone()]).result
     };
 
-    assert_eq!(result(&[bug, no_failover], &["n1", "n2"]), Pass);
-    assert_eq!(result(&[bug], &["n1", "n2"]), Undecided);
-    // In the first case n1 still leads, and in the second we know nothing about n2.
-    assert_eq!(result(&[bug, no_failover], &["n2"]), Undecided);
-    assert_eq!(result(&[bug, no_failover], &["n1"]), Undecided);
+    let (kill, power) = (FaultKind::Kill, FaultKind::PowerFailure);
+    assert_eq!(result(power, &with_fault(&verified, "second", kill)), Undecided);
+    assert_eq!(result(FaultKind::DiskTorn, &with_fault(&verified, "second", power)), Pass);
+    assert_eq!(result(kill, &with_fault(&unverified, "second", kill)), Undecided);
+
+    let weaker =
+        RunRecord { consistency: Some("eventual".into()), ..with_fault(&verified, "second", kill) };
+    assert_eq!(result(kill, &weaker), Undecided);
+}
+
+#[test]
+fn a_target_s_bug_is_recognized_only_in_its_releases_and_still_fails() {
+    let judge = |keys: &str| {
+        let bugs =
+            format!(r##""bugs":[{{"issue":"#7","symptoms":"lost-write",{keys}}}],"expectation""##);
+        let (mut events, history) = load_case("lost-write", &[(r#""expectation""#, bugs.leak())]);
+        let Event::Setup(setup) = &mut events[0].event else { panic!("no setup") };
+        setup.target.version = "kv version 3.6.17".to_string();
+
+        let run = evaluate(&events, &history).unwrap().record;
+        (run.result, run.findings.iter().any(|finding| finding.resembles.is_some()))
+    };
+
+    assert_eq!(judge(r#""versions":["3.6"]"#), (Fail, true));
+    assert_eq!(judge(r#""versions":["3.6.0 to 3.6.8"]"#), (Fail, false));
+    assert_eq!(judge(r#""artifact":true"#), (Undecided, true));
+}
+
+#[test]
+fn a_logged_disk_error_is_a_safe_stop_in_any_letter_case_but_only_after_a_disk_fault() {
+    let disk_fault = (r#""kind":"kill""#, r#""kind":"disk-error","classes":["disk-error"]"#);
+    let panic = OTHER_CRASH.replace("bad snapshot", "write wal: input/output error");
+
+    let stopped = judge_case("pass", &[disk_fault], &[&panic]);
+    assert_eq!((stopped.result, stopped.findings[0].excuse), (Pass, Some(Excuse::SafeStop)));
+    assert_eq!(judge_case("pass", &[], &[&panic]).result, Fail);
+    assert_eq!(judge_case("pass", &[disk_fault], &[&panic, OTHER_CRASH]).result, Fail);
+}
+
+#[test]
+fn a_panic_that_no_crash_string_matches_is_only_quoted_beside_a_failure() {
+    let panic = OTHER_CRASH.replace("true", "false");
+    let is_quoted =
+        |run: &RunRecord| run.remarks.iter().any(|remark| remark.contains("bad snapshot"));
+
+    let alone = judge_case("pass", &[], &[&panic]);
+    assert!(alone.result == Pass && !is_quoted(&alone));
+    assert!(is_quoted(&judge_case("pass", &[], &[&panic, NEVER_SETTLED])));
+}
+
+#[test]
+fn an_entry_for_one_thread_s_panic_does_not_cover_another_s() {
+    let other = OTHER_CRASH.replace("bad snapshot", "no entry 7");
+    for keys in [r#""log":"no entry""#, r#""message":"panic: no entry *""#] {
+        let bug = [known(&format!(r#""symptoms":"no-crash",{keys}"#))];
+        let text = logged("n2", "no entry");
+
+        assert_eq!(judge_case("pass", &bug, &[&text, &other]).result, Pass);
+        assert_eq!(judge_case("pass", &bug, &[&text, &other, OTHER_CRASH]).result, Fail);
+    }
 }
 
 #[test]
@@ -142,9 +214,9 @@ fn the_suggested_entry_covers_its_failure() {
         let failed = evaluate(&events, &history).unwrap().record;
         assert_eq!(failed.result, Fail);
 
-        let findings = crate::known::Finding::all_in(&failed, &history, &events);
+        let entry = |cause| findings::entry(&[cause], case).unwrap();
         let Event::Setup(setup) = &mut events[0].event else { panic!("no setup") };
-        setup.known = findings.into_iter().map(|finding| finding.entry).collect();
+        setup.known = findings::causes(failed.failures()).into_iter().map(entry).collect();
         let tolerated = evaluate(&events, &history).unwrap().record;
         assert_eq!(tolerated.result, Pass, "{case}: {}", tolerated.why);
     }
@@ -229,4 +301,24 @@ fn overload_explains_neither_a_missed_fault_nor_a_violation() {
     let lost = judge_starved("lost-write", &[], &[]);
     assert_eq!(lost.result, Fail);
     assert!(!was_overloaded(&lost));
+}
+
+#[test]
+fn overload_does_not_explain_prompt_errors() {
+    let (mut events, history) = load_case("real-read-only", &[]);
+    let us = events[events.len() - 1].us;
+    let event = Event::NodeStarved {
+        node: splitbrain_history::operation::NodeId(1),
+        waited: splitbrain_history::Micros(us.0 * 26 / 100),
+        during: us,
+    };
+    events.insert(events.len() - 1, EventRecord { us, event });
+    // Two nodes, and a limit that has passed despite the starved time.
+    let Event::Setup(setup) = &mut events[0].event else { panic!("no setup") };
+    (setup.target.nodes, setup.settle_bound.0) =
+        (setup.target.nodes.max(2), setup.settle_bound.0 / 2);
+
+    assert!(
+        evaluate(&events, &history).unwrap().record.fails_for(&Symptom::Check(CheckName::Serving))
+    );
 }

@@ -37,6 +37,7 @@ fn run(run: &mut Json) {
     each(run, "faults/*", &mut fault);
     each(run, "resources", &mut resources);
 
+    fill(run, "latency", json!({}));
     remove(run, "background_cpu");
     remove(run, "coverage");
     remove(run, "judgements/*/anomalies/*/cycle");
@@ -60,6 +61,8 @@ fn run(run: &mut Json) {
     for path in ["judgements/*/checker", "checks/*/name", "expectation/optional/*"] {
         replace(run, path, "answers", "responses");
     }
+
+    super::expectation::replace_in(run);
 }
 
 pub(super) fn event(line: &mut Json) {
@@ -67,16 +70,18 @@ pub(super) fn event(line: &mut Json) {
     each(line, "event/fault-ended", &mut fault);
     each(line, "event/used", &mut resources);
 
+    fill(line, "event/crash-logged/is_listed", true);
     remove(line, "event/load-ended/background_cpu");
     anomaly(line, "event/violation-found/kind");
     anomaly(line, "event/stopped-early/kind");
 
-    // These came from SSH hosts and from the sweep over stall points.
+    // These came from SSH hosts, the sweep over stall points and the search for new states.
     let event = &line["event"];
     let network = &event["network"];
-    let is_obsolete = ["host", "function-ran"].iter().any(|name| event.get(name).is_some())
-        || network.get("unreachable-port").is_some()
-        || network == "half-open-tunnel";
+    let is_obsolete =
+        ["host", "function-ran", "state"].iter().any(|name| event.get(name).is_some())
+            || network.get("unreachable-port").is_some()
+            || network == "half-open-tunnel";
     if is_obsolete {
         let note = json!({ "note": event.to_string() });
         set(line, "event", note);
@@ -85,10 +90,22 @@ pub(super) fn event(line: &mut Json) {
 
 fn setup(setup: &mut Json) {
     each(setup, "target", &mut target);
+    fill(setup, "duration", 0);
+    fill(setup, "restart", "nothing");
+    fill(setup, "faults", 0);
     remove(setup, "require");
+    required_evidence(setup, "optional_faults", "any_of");
 
     for path in ["expectation/*", "may_break/*", "known/*/symptoms/*"] {
         anomaly(setup, path);
+    }
+}
+
+/// Replaces the two fields that said which of a test's faults had to take effect.
+pub(super) fn required_evidence(test: &mut Json, any_fault: &str, any_of_kind: &str) {
+    let kind = remove(test, any_of_kind).filter(|kind| !kind.is_null());
+    if remove(test, any_fault).is_some_and(|is_enough| is_enough == true) {
+        set(test, "evidence", kind.map_or(json!("any-fault"), |kind| json!({ "any": kind })));
     }
 }
 
@@ -104,6 +121,9 @@ fn target(target: &mut Json) {
 }
 
 fn fault(fault: &mut Json) {
+    fill(fault, "form", "");
+    fill(fault, "on_links", "cut");
+    rename(fault, "from_mix", "optional");
     replace(fault, "kind", "rolling-restart", "restart");
     replace(fault, "kind", "upgrade", "restart");
 }

@@ -9,7 +9,9 @@
 //! that must keep opening.
 
 mod campaign_7;
+mod campaign_8;
 mod edit;
+mod expectation;
 mod format_4;
 mod outline;
 mod plan;
@@ -64,6 +66,9 @@ pub(crate) fn campaign_header(version: u32, header: &mut Json) -> Migrated {
 pub(crate) fn trial(version: u32, trial: &mut Json) -> Migrated {
     if version < 8 {
         campaign_7::trial(trial);
+    }
+    if version < 9 {
+        campaign_8::trial(trial);
     }
     Ok(())
 }

@@ -5,8 +5,8 @@
 use serde_json::Value as Json;
 use thiserror::Error;
 
-use super::edit::{each, remove};
-use super::format_4::anomaly;
+use super::edit::{each, remove, rename};
+use super::format_4::{anomaly, required_evidence};
 
 /// A stored file needs a feature that this build no longer has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -39,6 +39,11 @@ pub fn plan(plan: &mut Json) -> Result<Vec<String>, RemovedFeature> {
 
     for path in ["expect/*", "stop/*", "may-break/*", "known/*/symptoms/*"] {
         anomaly(plan, &format!("tests/*/{path}"));
+    }
+
+    each(plan, "tests/*", &mut |test| required_evidence(test, "optional-faults", "any-of"));
+    for faults in ["faults/*", "steps/*/faults/*"] {
+        rename(plan, &format!("tests/*/{faults}/*/drawn"), "optional");
     }
     Ok(remove_requirements(plan))
 }

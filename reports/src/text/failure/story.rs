@@ -39,7 +39,7 @@ pub(crate) fn told(
     detail: Option<&RunDetail>,
     medium: Medium,
 ) {
-    let target = words::target_in_full(&words::target_as_given(suite, run));
+    let target = words::release_in_full(&words::target_as_given(suite, run));
     doc.paragraph(&format!("{}  ", words::result(run.result)), &format!("{}: {target}", run.name));
     if run.result != RunResult::Fail {
         return obstacle(doc, run);

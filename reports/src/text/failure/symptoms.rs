@@ -4,15 +4,19 @@
 //! For example, if n2 crashes and the cluster then fails to settle, we show the crash and skip the
 //! broken gates, since they are just its consequences.
 
+use std::collections::BTreeSet;
+
 use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::findings::causes;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
 use splitbrain_record::{
-    Check, CheckName, Event, ExitCause, Incident, Metric, ProcessChange, Purpose, RunRecord,
-    RunResult, process_name,
+    Check, CheckName, Event, EventRecord, ExitCause, Expect, Finding, Incident, Metric,
+    ProcessChange, Purpose, RunRecord, RunResult, process_name,
 };
 
+use super::causes::resemblance;
 use super::example;
 use crate::text::RunDetail;
 use crate::text::layout::document::Document;
@@ -56,19 +60,22 @@ pub(crate) fn section(
     medium: Medium,
 ) {
     let mut symptoms: Vec<_> = run.workloads().flat_map(|own| user_failures(own, medium)).collect();
-    let crash = detail.and_then(|detail| crash_symptom(run, detail));
-    let has_crashed = crash.is_some();
-    symptoms.extend(crash);
+    let causes = causes(run.workloads().flat_map(RunRecord::failures));
+    let crashes: Vec<_> = causes.iter().filter(|cause| is_crash(cause)).collect();
+    symptoms.extend(crashes.iter().map(|crash| crash_symptom(crash, run, detail)));
     symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, medium)));
     symptoms.extend(other_workloads(run));
 
-    // Skip the gates after a crash, since a node that is down breaks most of them.
-    if !has_crashed {
-        symptoms.extend(gate_failures(run));
-    }
+    // A node that is down breaks most gates, so after a crash we only show those that it doesn't explain.
+    let is_shown = |gate: &Check| {
+        crashes.is_empty()
+            || causes.iter().any(|cause| !is_crash(cause) && cause.what == gate.outcome.text())
+    };
+    symptoms.extend(gate_failures(run, is_shown));
+
     // A canary fails by showing something other than what it predicted, and only the reason
     // explains that.
-    if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
+    if symptoms.is_empty() || run.expect != Expect::Pass {
         let mut sentences = vec![run.why.clone()];
         if run.purpose == Purpose::Canary {
             sentences.push(CANARY_NOTE.to_string());
@@ -79,6 +86,9 @@ pub(crate) fn section(
     for symptom in symptoms.into_iter().take(SHOWN_MAX) {
         doc.append(symptom);
     }
+    let issues: BTreeSet<_> =
+        causes.iter().filter_map(|cause| Some(&cause.resembles.as_ref()?.issue)).collect();
+    doc.items("  ", issues.into_iter().map(|issue| resemblance(issue)));
     for gate in run.gates().filter(|gate| gate.outcome.is_unknown() && gate.measurement.is_some()) {
         let Check { name, rule, outcome, .. } = gate;
         let text = format!("gate {name} ({rule}) is undecided: {}.", outcome.text());
@@ -98,7 +108,7 @@ fn symptom(sentences: &[String]) -> Symptom {
 }
 
 fn unexpected(run: &RunRecord) -> impl Iterator<Item = &Check> {
-    run.checks.iter().filter(|check| check.outcome.is_broken() && !run.expectation.accepts(check))
+    run.checks.iter().filter(|check| check.is_failure())
 }
 
 fn user_failures(run: &RunRecord, medium: Medium) -> Vec<Symptom> {
@@ -149,40 +159,31 @@ fn quote(output: &[String], medium: Medium) -> Vec<String> {
         .collect()
 }
 
-fn crash_symptom(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
-    let check = unexpected(run).find(|check| check.name == CheckName::NoCrash)?;
-    let mut causes = detail.events.iter().filter_map(|record| match &record.event {
-        Event::CrashCause { node, line, frames } if !run.expectation.may_crash.contains(node) => {
-            Some((process_name(&run.target.sidecars, *node), line, frames))
-        }
-        _ => None,
-    });
-    let Some((first, line, frames)) = causes.next() else {
-        return Some(symptom(&[format!("a node crashed: {}", check.outcome.text())]));
+fn is_crash(finding: &Finding) -> bool {
+    finding.symptom == splitbrain_record::Symptom::Check(CheckName::NoCrash)
+}
+
+fn crash_symptom(crash: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -> Symptom {
+    let nodes: Vec<String> =
+        crash.nodes.iter().map(|node| process_name(&run.target.sidecars, *node)).collect();
+    let (Some(first), Some(line)) = (nodes.first(), &crash.message) else {
+        return symptom(&[format!("a node crashed: {}", crash.what)]);
     };
 
-    let nodes: Vec<String> =
-        [first.clone()].into_iter().chain(causes.map(|(node, ..)| node)).collect();
-
     // A node may log one of the target's `crash` strings and keep running.
-    let has_exited = detail.events.iter().any(|record| {
-        matches!(
-            record.event,
-            Event::Process { change: ProcessChange::Exited { cause: ExitCause::Crash, .. }, .. }
-        )
-    });
+    let is_exit = |record: &EventRecord| matches!(record.event, Event::Process { node, change: ProcessChange::Exited { cause: ExitCause::Crash, .. }, .. } if crash.nodes.contains(&node));
+    let has_exited = detail.is_none_or(|detail| detail.events.iter().any(is_exit));
     let verb = if has_exited { "crashed" } else { "reported a crash" };
 
     let mut sentences =
         vec![format!("{} {verb}; {first} logged:", words::row(&nodes)), format!("| {line}")];
-    sentences.extend(frames.iter().map(|frame| format!("| at {frame}")));
-    Some(symptom(&sentences))
+    sentences.extend(crash.frames.iter().map(|frame| format!("| at {frame}")));
+    symptom(&sentences)
 }
 
 fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Option<Symptom> {
     let main = main_anomaly(&run.judgements, run.main_kind())?;
-    let is_known = run.expectation.allows(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind));
-    if is_known {
+    if !run.fails_for(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind)) {
         return None;
     }
 
@@ -219,10 +220,12 @@ fn two_holders(doc: &mut Document, run: &RunRecord) {
     }
 }
 
-fn gate_failures(run: &RunRecord) -> Vec<Symptom> {
+fn gate_failures(run: &RunRecord, is_shown: impl Fn(&Check) -> bool) -> Vec<Symptom> {
     let has_anomaly = !words::found(&run.judgements).is_empty();
     let mut symptoms = Vec::new();
-    for Check { name, rule, outcome, measurement, .. } in unexpected(run) {
+    for Check { name, rule, outcome, measurement, .. } in
+        unexpected(run).filter(|gate| is_shown(gate))
+    {
         // An anomaly comes with its own note on convergence.
         let is_told = name.is_user_defined()
             || (has_anomaly && *name == CheckName::Gate(Metric::Convergence));

@@ -11,7 +11,7 @@ pub(crate) use splitbrain_judge::wording::{anomalies, distinct, found, row};
 pub(crate) use splitbrain_record::page::quoted;
 use splitbrain_record::{
     CheckName, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
-    Symptom, TargetRecord, process_name, units,
+    Symptom, TargetRecord, process_name, release_in, units,
 };
 
 /// Formats a run's result.
@@ -79,12 +79,22 @@ pub(crate) fn target_as_given(suite: &SuiteRecord, run: &RunRecord) -> TargetRec
 
 /// Formats the runs' distinct targets, with all changed settings.
 pub(crate) fn targets(runs: &[&RunRecord]) -> String {
-    let mut targets: Vec<String> = runs.iter().map(|run| target_in_full(&run.target)).collect();
+    let mut targets: Vec<String> = runs.iter().map(|run| release_in_full(&run.target)).collect();
     targets.sort();
     targets.dedup();
     match &targets[..] {
-        few @ ([] | [_] | [_, _]) => few.join(" and "),
+        few @ ([] | [_] | [_, _] | [_, _, _] | [_, _, _, _]) => row(few),
         many => units::counted(many.len() as u64, "target"),
+    }
+}
+
+/// Like [`target_in_full`], with the release: `redis 7.0.15 (wait=0)`. The built-in store's is our own.
+pub(crate) fn release_in_full(of: &TargetRecord) -> String {
+    match release_in(&of.version).filter(|_| of.name != "store") {
+        Some(release) => {
+            target_in_full(&TargetRecord { name: format!("{} {release}", of.name), ..of.clone() })
+        }
+        None => target_in_full(of),
     }
 }
 
@@ -172,8 +182,8 @@ pub(crate) fn finding(run: &RunRecord) -> String {
     }
 
     // If a test failed for another reason, don't name its known bugs as the symptom.
-    let is_known = |kind: &AnomalyKind| run.expectation.allows(&Symptom::Anomaly(*kind));
-    let has_failed = run.result == RunResult::Fail && run.expectation.must_break.is_empty();
+    let is_known = |kind: &AnomalyKind| !run.fails_for(&Symptom::Anomaly(*kind));
+    let has_failed = run.result == RunResult::Fail && run.expect == Expect::Pass;
     if has_failed && found(&run.judgements).keys().all(is_known) {
         return finding_without_anomaly(run);
     }
@@ -193,7 +203,7 @@ pub(crate) fn finding(run: &RunRecord) -> String {
 }
 
 fn finding_without_anomaly(run: &RunRecord) -> String {
-    let unexpected = run.gates().filter(|gate| !run.expectation.unexpected(gate).is_empty());
+    let unexpected = run.gates().filter(|gate| gate.is_failure());
     let gates: Vec<_> = unexpected.map(|gate| &gate.name).collect();
     match gates.first() {
         _ if gates.contains(&&CheckName::NoCrash) => "a node crashed".to_string(),

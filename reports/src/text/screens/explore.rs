@@ -13,6 +13,7 @@ use splitbrain_record::{Dimension, ImageCoverage, Obstacle, RunResult, Waiver, u
 
 use super::finding::{self, Finding};
 use crate::text::Style;
+use crate::text::failure::causes;
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 use crate::text::sections::{verdict, warnings};
@@ -183,7 +184,9 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
     doc.gap();
     for found in report.findings.iter().rev() {
         finding::headline(&mut doc, found);
+        doc.items("  ", found.resembles.as_deref().map(causes::resemblance));
     }
+    causes::known_entries(&mut doc, report.findings.iter().filter_map(|found| found.entry.clone()));
 
     doc.gap();
     doc.command("Details:  ", &format!("{}/report.txt", report.directory));

@@ -29,6 +29,10 @@ pub struct Finding {
     pub is_unreadable: bool,
     /// All anomalies and broken gates in the representative run.
     pub symptoms: Vec<Symptom>,
+    /// The entry for `known` that covers these runs, unless one of them needed no fault.
+    pub entry: Option<String>,
+    /// The `issue` of the bug in the target's `bugs` that this looks like.
+    pub resembles: Option<String>,
     /// Whether some run showed the symptom before any fault had begun.
     pub needs_no_fault: bool,
     /// The time from the search's start until the first run with this cause ended.

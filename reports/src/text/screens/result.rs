@@ -1,6 +1,7 @@
 //! The document for a suite's result: a line for each test, what held, each failure's story, and
 //! the verdict on the last line.
 
+use splitbrain_judge::verification::is_unverified;
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, units};
 
 use super::{database, run};
@@ -116,11 +117,10 @@ pub(crate) fn describe(
 
     known_bugs::section(doc, own);
 
-    let examples = causes::examples(&problems, detail);
     if medium == Medium::Screen {
-        tell_examples(doc, suite, &examples, detail);
+        tell_examples(doc, suite, &causes::examples(&problems), detail);
     } else {
-        for run in problems {
+        for run in &problems {
             let detail = detail(run);
             story::told(doc, suite, run, detail.as_ref(), medium);
             run::proof_and_timeline(doc, run, detail.as_ref());
@@ -130,7 +130,7 @@ pub(crate) fn describe(
 
     // Somebody who asks about a store's settings has no gate to keep green.
     if suite.database.is_none() && !findings::come_first(suite) && !suite.has_answer {
-        causes::known_entries(doc, &examples);
+        causes::known_entries(doc, causes::entries(&problems));
     }
 
     database::section(doc, suite);
@@ -203,7 +203,9 @@ fn passed(doc: &mut Document, suite: &SuiteRecord, detail: LoadDetail<'_>) {
             units::counted(tests.iter().map(|run| words::faults_seen(run).0).sum(), "fault");
         let targets = words::targets(&named);
         doc.paragraph("", &format!("Results for {targets} after {operations} and {faults}:"));
-        doc.items("  ✓ ", checked::guarantees(&tests));
+        let mut verified = tests.clone();
+        verified.retain(|test| !is_unverified(test));
+        doc.items("  ✓ ", checked::guarantees(&verified));
     }
 
     if findings::come_first(suite) {

@@ -96,28 +96,30 @@ pub(crate) fn tables(doc: &mut Document, run: &RunRecord) {
     let mut add = |title, header: [&'static str; 4], checks: Vec<&Check>| {
         if !checks.is_empty() {
             doc.heading(title, "");
-            doc.table(Table::new(&header, checks.iter().map(|check| row(run, check)).collect()));
+            doc.table(Table::new(&header, checks.iter().map(|check| row(check)).collect()));
         }
     };
     add("GATES", ["gate", "result", "rule", "observed"], run.gates().collect());
     add("EVIDENCE", ["evidence", "result", "required", "found"], run.evidence().collect());
 }
 
-/// Renders a check's row. Outcomes that the run's expectation doesn't accept are in capitals.
-fn row(run: &RunRecord, check: &Check) -> Vec<String> {
-    let outcome = match (&check.outcome, run.expectation.accepts(check)) {
-        (Outcome::Held(_), _) => "held",
-        (Outcome::Broken(_), true) => "broken, allowed",
-        (Outcome::Broken(_), false) => "BROKEN",
-        (Outcome::Unknown(..), true) => "unknown, optional",
-        (Outcome::Unknown(..), false) => "UNKNOWN",
-        (Outcome::NotApplicable(_), _) => "not applicable",
-    };
+/// Renders a check's row. An outcome that prevents a pass is in capitals.
+fn row(check: &Check) -> Vec<String> {
+    let mut outcome = match check.outcome {
+        Outcome::Held(_) => "held",
+        Outcome::Broken(_) if check.is_accepted() => "broken",
+        Outcome::Broken(_) => "BROKEN",
+        Outcome::Unknown(..) if check.is_accepted() => "unknown",
+        Outcome::Unknown(..) => "UNKNOWN",
+        Outcome::NotApplicable(_) => "not applicable",
+    }
+    .to_string();
+    outcome.extend(check.excuse.map(|excuse| format!(" ({excuse})")));
 
     // Only show the first line. The rest is advice, which appears in the result's reason.
     let mut observed = check.outcome.text().lines().next().unwrap_or_default().to_string();
     observed.extend(check.outcome.cause().map(|cause| format!(" ({cause})")));
-    vec![check.name.to_string(), outcome.to_string(), check.rule.clone(), observed]
+    vec![check.name.to_string(), outcome, check.rule.clone(), observed]
 }
 
 #[cfg(test)]

@@ -1,31 +1,76 @@
-//! Lists the known bugs that appeared, whatever the suite's result:
+//! Lists the known bugs that appeared, and the tests that they cut short, whatever the suite's result:
 //!
 //! ```text
 //! Known bugs that appeared:
-//!   - https://example.org/issues/7 (in torn-writes and walk)
+//!   - https://example.org/issues/7 (41 lost writes in torn-writes and walk)
+//! Not tested:
+//!   - walk: a known bug kept it from its final checks
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_record::SuiteRecord;
+use splitbrain_judge::verification::{is_unverified, missing_voucher};
+use splitbrain_record::{CheckName, Finding, RunRecord, RunResult, SuiteRecord, Symptom};
 
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 
 pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
-    let mut tests_by_issue: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for run in &suite.runs {
-        for issue in run.known_bugs_seen() {
-            tests_by_issue.entry(issue).or_default().push(run.name.clone());
-        }
-    }
-    if tests_by_issue.is_empty() {
+    let issues: BTreeSet<&str> = suite.runs.iter().flat_map(RunRecord::known_bugs_seen).collect();
+    if issues.is_empty() {
         return;
     }
 
     doc.paragraph("", "Known bugs that appeared:");
-    doc.items(
-        "  - ",
-        tests_by_issue.iter().map(|(issue, tests)| format!("{issue} (in {})", words::row(tests))),
-    );
+    doc.items("  - ", issues.into_iter().map(|issue| describe(issue, suite)));
+
+    let unverified =
+        suite.runs.iter().filter(|run| run.result == RunResult::Pass && is_unverified(run));
+    let untested: Vec<String> = unverified.map(|run| untested(run, suite)).collect();
+    if !untested.is_empty() {
+        doc.item("", "Not tested:");
+        doc.items("  - ", untested);
+    }
+}
+
+fn describe(issue: &str, suite: &SuiteRecord) -> String {
+    let runs = suite.runs.iter().filter(|run| run.known_bugs_seen().contains(issue));
+    let tests: Vec<String> = runs.clone().map(|run| run.name.clone()).collect();
+
+    let mut counts: BTreeMap<&Symptom, u64> = BTreeMap::new();
+    for run in runs {
+        let is_own =
+            |finding: &&Finding| finding.bug.as_ref().is_some_and(|bug| bug.issue == issue);
+        // Every workload sees the same crashes and stalls.
+        let anomalies = run
+            .alongside
+            .iter()
+            .flat_map(|other| &other.findings)
+            .filter(|finding| finding.symptom.anomaly().is_some());
+        for finding in run.findings.iter().chain(anomalies).filter(is_own) {
+            *counts.entry(&finding.symptom).or_default() += finding.count;
+        }
+    }
+
+    let damage: Vec<String> =
+        counts.into_iter().map(|(symptom, count)| damage(symptom, count)).collect();
+    format!(
+        "{issue} ({})",
+        format!("{} in {}", words::row(&damage), words::row(&tests)).trim_start()
+    )
+}
+
+fn damage(symptom: &Symptom, count: u64) -> String {
+    match symptom {
+        Symptom::Anomaly(kind) => words::anomalies(count, *kind),
+        Symptom::Check(CheckName::NoCrash) if count == 1 => "1 crash".to_string(),
+        Symptom::Check(CheckName::NoCrash) => format!("{count} crashes"),
+        gate => format!("{gate} failed"),
+    }
+}
+
+fn untested(run: &RunRecord, suite: &SuiteRecord) -> String {
+    let what = if run.crash_images.is_some() { "some images from their" } else { "it from its" };
+    let missing = missing_voucher(run, suite).map(|missing| format!(", and {missing}"));
+    format!("{}: a known bug kept {what} final checks{}", run.name, missing.unwrap_or_default())
 }

@@ -6,6 +6,7 @@
 //! ```
 
 use splitbrain_history::Micros;
+use splitbrain_judge::verification::is_unverified;
 use splitbrain_record::{Interval, Purpose, RunRecord, RunResult, SuiteRecord, units};
 
 use crate::text::Style;
@@ -90,6 +91,7 @@ fn effort(run: &RunRecord) -> String {
     let known = run.known_bugs_seen();
     if !known.is_empty() {
         text.push_str(&format!(", {}", units::counted(known.len() as u64, "known bug")));
+        text.push_str(if is_unverified(run) { ", nothing verified" } else { "" });
     } else if let Some(longest) = run.unavailability.and_then(measured_downtime) {
         let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
         text.push_str(&format!(", max downtime < {}", words::seconds(rounded_up)));

@@ -8,6 +8,11 @@ use crate::text::Style;
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 
+/// Names the directory that keeps the first attempt at a repeated test.
+pub fn first_attempt(test: &str) -> String {
+    format!("{test}.first-attempt")
+}
+
 /// Renders an empty line and the verdict for an exit code.
 pub fn verdict(code: u8, reason: &str, style: &Style) -> String {
     let mut doc = Document::default();
@@ -43,8 +48,9 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
         let why = first.why.lines().next().unwrap_or_default();
         let note = format!(
             "{} ran again alone, because its first attempt was short of CPU time and had no \
-             result: {why}.",
-            first.name
+             result: {why}. That attempt is in {}.",
+            first.name,
+            first_attempt(&first.name)
         );
         doc.paragraph("Note: ", &note);
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use splitbrain_judge::{assertion_coverage, wording};
 use splitbrain_record::{
-    Check, CheckName, Event, FaultKind, Measurement, Metric, NetworkFinding, Outcome, Purpose,
-    RunRecord, SuiteRecord, units,
+    Check, CheckName, Event, FaultKind, Measurement, Metric, Outcome, Purpose, RunRecord,
+    SuiteRecord, units,
 };
 
 use super::{commands, scenarios};
@@ -22,7 +22,6 @@ pub(crate) fn all(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Vec<String> {
         warnings.push(format!("the store was not tested under faults.{advice}"));
     }
     warnings.extend(remarks(suite));
-    warnings.extend(unread_after_known_bugs(suite));
     warnings.extend(absent_bugs(&runs));
     warnings.extend(runs.iter().find_map(|run| unread_member(run)));
     warnings.extend(runs.iter().find_map(|run| close_gate(run)));
@@ -84,23 +83,6 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     warnings
 }
 
-/// Names the tests that passed without their final reads, because a known bug appeared.
-fn unread_after_known_bugs(suite: &SuiteRecord) -> Option<String> {
-    let is_unread = |run: &RunRecord| {
-        !run.known_bugs_seen().is_empty()
-            && run.check(&CheckName::FinalReads).is_some_and(|check| check.outcome.is_unknown())
-    };
-    let tests = suite.runs.iter().filter(|test| test.workloads().any(is_unread));
-    let names: Vec<String> = tests.map(|test| test.name.clone()).collect();
-
-    (!names.is_empty()).then(|| {
-        format!(
-            "a known bug prevented the final reads in {}, so a lost write would have gone unnoticed there.",
-            words::row(&names)
-        )
-    })
-}
-
 /// Names the known bugs that didn't appear in any test.
 fn absent_bugs(runs: &[&RunRecord]) -> Option<String> {
     let seen: BTreeSet<_> = runs.iter().flat_map(|run| run.known_bugs_seen()).collect();
@@ -153,7 +135,6 @@ fn is_close(gate: &Check) -> bool {
 
 fn lost_traffic(detail: &RunDetail) -> Option<String> {
     detail.events.iter().find_map(|record| match &record.event {
-        Event::Network(finding @ NetworkFinding::UncutCaller { .. }) => Some(format!("{finding}. If that is a peer behind a node port or a gateway, it escaped the cut; make the peers use pod or cluster IPs.")),
         Event::Network(finding) => Some(format!("{finding}; {}.", finding.remedy()?)),
         _ => None,
     })

@@ -10,6 +10,7 @@
 
 pub(super) mod at_end;
 pub(crate) mod data_location;
+pub(super) mod loaded_files;
 pub(super) mod outside_files;
 pub(super) mod resources;
 pub(crate) mod starvation;

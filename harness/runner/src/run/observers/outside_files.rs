@@ -6,7 +6,8 @@
 //!
 //! - is reached through a symbolic link in a data directory, or
 //! - contains the load's keys. If the data directories contain them too, the file must also have
-//!   been read back, which rules out access logs.
+//!   been read back, which rules out access logs, or
+//! - was read back and has room for all writes, while no file shows the keys, as with compression.
 
 use crate::evaluate::read_history;
 use crate::run::observers::data_location::planned_effects_on_data;
@@ -25,6 +26,7 @@ use splitbrain_record::{Event, OnData, Phase};
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::hash::hexadecimal;
 use splitbrain_results::logs::LOGS;
+use splitbrain_targets::loading::anchor::is_code;
 use splitbrain_testbed::Testbed as _;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -34,6 +36,12 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How many written keys we search for.
 const KEYS: usize = 4;
+
+/// The fewest bytes that a log needs for each write.
+const RECORD_MIN: u64 = 16;
+
+/// With fewer writes, a configuration file would be large enough for all of them.
+const WRITES_MIN: u64 = 50;
 
 /// How many bytes we search in each file. We only need the beginning, since we look for the load's
 /// first keys.
@@ -131,22 +139,36 @@ fn find(directory: &RunDirectory, nodes: u16, places: Places) -> Option<String> 
         let own = NodeId::first(nodes).map(|node| directory.node(node));
         let mut outside = Tree::list(own.chain(places.paths)).files;
         outside.retain(is_outside);
-        only_outside(&first_written_keys(&directory.history())?, &inside.files, &outside, since)
+        let (keys, writes) = first_written_keys(&directory.history())?;
+
+        // Check the access times first, because searching the files changes them.
+        let unreadable = outside.iter().find(|file| may_hold(writes, file, since)).cloned();
+        let has_no_keys =
+            |_: &PathBuf| inside.files.iter().all(|file| count_keys(file, &keys) == 0);
+        only_outside(&keys, &inside.files, &outside, since)
+            .or_else(|| unreadable.filter(has_no_keys))
     })?;
     Some(file.strip_prefix(&run).unwrap_or(&file).display().to_string())
 }
 
-/// Returns `None` if the history has too few keys to tell a store's file from any other.
-fn first_written_keys(history: &Path) -> Option<BTreeSet<String>> {
+/// Returns whether the store has read a file back that is large enough to be a log of all its `writes`.
+fn may_hold(writes: u64, file: &Path, since: SystemTime) -> bool {
+    let is_large = file.metadata().is_ok_and(|file| file.len() >= writes * RECORD_MIN);
+    writes >= WRITES_MIN && is_large && was_read_since(file, since) && !is_code(file)
+}
+
+/// Also returns the number of writes. Returns `None` if the history has too few keys to tell a store's
+/// file from any other.
+fn first_written_keys(history: &Path) -> Option<(BTreeSet<String>, u64)> {
     let history = read_history(history).ok()?;
     let writes =
         history.operations.iter().filter(|write| !write.op.is_read() && write.reply().is_some());
 
     let mut keys = BTreeSet::new();
-    for key in writes.flat_map(|write| write.op.keys()) {
+    for key in writes.clone().flat_map(|write| write.op.keys()) {
         keys.insert(key.to_string());
         if keys.len() == KEYS {
-            return Some(keys);
+            return Some((keys, writes.count() as u64));
         }
     }
     None

@@ -13,13 +13,13 @@ pub(crate) mod startup;
 
 use std::time::{Duration, Instant};
 
+use splitbrain_judge::ongoing;
 use splitbrain_record::CrashImage;
 use splitbrain_record::{Event, Phase};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::status::ClusterStatus;
 
 use self::audit::audit;
-use crate::run::observers::at_end::record_logged_crashes;
 use crate::run::observers::at_end::record_network;
 use crate::run::observers::at_end::record_regions;
 use crate::run::observers::data_location::watch_data;
@@ -33,13 +33,14 @@ use crate::run::phases::recovery::recover_from;
 use crate::run::phases::startup::start_up;
 use crate::run::shared::context::CleanupState;
 use crate::run::shared::context::Run;
+use crate::run::shared::crash_lines::{record_crash_lines, watch_logs};
 use crate::run::shared::injection::begin_heal;
 use crate::run::shared::injection::heal;
 use crate::run::shared::injection::uses_links;
 use crate::run::shared::injection::wind_up;
 use crate::run::shared::interrupt::unless_interrupted;
-use crate::run::shared::tolerated::record_known_bugs;
 use crate::run::shared::tolerated::restart_tolerated_nodes;
+use crate::suite::stop::Stop;
 
 /// Runs the phases, records the facts that are known only at the end, and stops the cluster.
 pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
@@ -48,6 +49,7 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
     let result = tokio::select! {
         never = watch_places(run, &mut places) => match never {},
         result = run_phases(run, &mut unfinished) => result,
+        never = watch_logs(run) => match never {},
         never = starvation::watch(&run.events) => match never {},
         never = watch_data(run.plan, &run.cluster, &run.events) => match never {},
         never = run.cluster.shared.watch_assertions() => match never {},
@@ -61,16 +63,12 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
     let finished = run.main_load().finish().await;
 
     let monitored = record_network(run).await;
-    let fetched = run
-        .cluster
-        .fetch_logs()
-        .await
-        .and(record_known_bugs(run.plan, &run.cluster, &run.events).await);
+    let fetched = run.cluster.fetch_logs().await;
     record_regions(run.plan, &run.cluster, &run.events);
 
     let stopped = run.cluster.stop().await;
     locate_writes(run, places).await;
-    record_logged_crashes(&run.cluster, &run.events, &run.directory).await;
+    record_crash_lines(run.plan, &run.cluster, &run.events).await;
 
     // Report testbed errors first, because they explain any errors from the phases.
     stopped.and(fetched).and(result).and(finished).and(monitored)
@@ -121,6 +119,16 @@ async fn examine_healed_cluster(
     }
 
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
+
+    // A node that has lost a thread may hang, and the audit would wait out every time limit.
+    let events = run.events.records();
+    if run.plan.stop == Stop::AfterFaults
+        && ongoing::has_crashed(&events)
+        && ongoing::crashed_processes(&events).is_empty()
+    {
+        return Ok(());
+    }
+
     run.cluster.settle_services().await;
     audit(run, before_load, load).await?;
     run_checks(run.main_workload()).await

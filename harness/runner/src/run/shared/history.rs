@@ -3,7 +3,7 @@
 use splitbrain_history::History;
 use splitbrain_history::Operations;
 use splitbrain_history::Timestamp;
-use splitbrain_judge::ongoing;
+use splitbrain_judge::final_header;
 use tokio::task::spawn_blocking;
 
 use crate::evaluate::read_history;
@@ -20,7 +20,7 @@ pub(crate) async fn with_history<T: Send + 'static>(
     let apply = move || {
         recorder.flush()?;
         let mut history = read_history(&path)?;
-        history.header = ongoing::final_header(&events, &history.header);
+        history.header = final_header(&events, &history.header);
         Ok(function(history))
     };
     spawn_blocking(apply).await?

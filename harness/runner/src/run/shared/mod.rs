@@ -2,6 +2,7 @@
 
 pub(crate) mod clients;
 pub(crate) mod context;
+pub(crate) mod crash_lines;
 pub(crate) mod demands;
 pub(crate) mod direct_client;
 pub(crate) mod fixed_ports;

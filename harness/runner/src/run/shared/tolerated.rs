@@ -8,37 +8,13 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::ongoing;
-use splitbrain_record::{Event, TargetFailure};
+use splitbrain_record::TargetFailure;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::{NodeChange, Testbed as _};
 
+use crate::run::shared::crash_lines::record_known_bugs;
 use crate::suite::plan::PlannedRun;
-
-/// Records which nodes logged a known bug's `log` text.
-pub(crate) async fn record_known_bugs(
-    plan: &PlannedRun,
-    cluster: &Cluster,
-    events: &EventLog,
-) -> anyhow::Result<()> {
-    let texts: BTreeSet<_> = plan.known.iter().filter_map(|bug| bug.log.as_ref()).collect();
-    if texts.is_empty() {
-        return Ok(());
-    }
-
-    cluster.fetch_logs().await?;
-    for node in cluster.layout().processes.clone() {
-        for text in &texts {
-            for start in cluster.starts_that_logged(node, text).await {
-                let event = Event::KnownBugLogged { node, start, text: text.to_string() };
-                if !events.contains(&event) {
-                    events.emit(event);
-                }
-            }
-        }
-    }
-    Ok(())
-}
 
 /// Restarts the nodes that are down after a tolerated crash.
 pub(crate) async fn restart_tolerated_nodes(

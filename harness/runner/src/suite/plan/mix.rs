@@ -33,7 +33,7 @@ pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> V
         }
 
         let planned = super::plan_fault(fault, Start::At(at), schedule);
-        faults.push(PlannedFault { before, drawn: true, ..planned });
+        faults.push(PlannedFault { before, optional: true, ..planned });
     }
     faults
 }

@@ -25,8 +25,8 @@ use splitbrain_history::level::Level;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
-    CrashImage, Diagnostic, Examination, Expect, FaultId, FaultKind, KnownBug, Purpose, StepId,
-    Symptom,
+    CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Purpose, RequiredEvidence,
+    StepId, Symptom,
 };
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Membership;
@@ -61,6 +61,8 @@ pub struct PlannedRun {
     /// The run's name, which is unique among a suite's planned runs. Also used as the run directory
     /// name.
     pub name: String,
+    /// The name that `tests` in a known bug refers to, if the run has a different one.
+    pub test: Option<String>,
     /// Whether this is a test, a canary, or a run that supports a canary.
     pub purpose: Purpose,
     /// The store under test, with every setting filled in.
@@ -89,10 +91,8 @@ pub struct PlannedRun {
     pub faults: Vec<PlannedFault>,
     /// Whether each fault waits until all earlier faults have started or been skipped.
     pub in_order: bool,
-    /// Whether one fault with a proven effect is enough.
-    pub optional_faults: bool,
-    /// The kind of fault that must be among those that take effect.
-    pub any_of: Option<FaultKind>,
+    /// Which faults must take effect.
+    pub evidence: RequiredEvidence,
     /// Whether all files are synced before the load.
     pub sync_before_load: bool,
     /// The run's role in crash image testing, if any. Suites can't set this.
@@ -114,7 +114,7 @@ pub struct PlannedRun {
     pub required_assertions: BTreeSet<String>,
     /// The condition that ends the run.
     pub stop: Stop,
-    /// The target's known bugs.
+    /// The bugs that the user tolerates.
     pub known: Vec<KnownBug>,
     /// The expected verdict.
     pub expect: Expect,
@@ -194,7 +194,7 @@ impl PlannedRun {
             End::Until { at_most, .. } => format!("{} for at most {at_most}", planned.fault.kind()),
         };
         let mut faults: Vec<_> =
-            self.faults.iter().filter(|fault| !fault.drawn).map(describe).collect();
+            self.faults.iter().filter(|fault| !fault.optional).map(describe).collect();
         faults.sort();
         faults
     }
@@ -382,21 +382,24 @@ fn plan(
     let Run { workload, alongside, .. } = run.adapted_to(&target, kinds);
 
     // A saved plan already lists its target's bugs.
-    let of_target =
-        target.kind_in(kinds).map(|kind| kind.general.known.clone()).unwrap_or_default();
+    let of_target = target
+        .kind_in(kinds)
+        .map(|kind| kind.tolerated_bugs(suite.accept_bugs))
+        .unwrap_or_default();
     let shared = suite.known.iter().cloned().chain(of_target);
     let mut known = run.known.clone();
     known.extend(shared.filter(|bug| bug.applies_to(&run.name) && !run.known.contains(bug)));
 
     PlannedRun {
         name: run.name.clone(),
+        test: None,
         purpose: match run.expect {
             Expect::Pass => Purpose::Test,
             _ => Purpose::Canary,
         },
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
         in_order: run.in_order,
-        optional_faults: run.optional_faults,
+        evidence: run.evidence,
         sync_before_load: run.sync_before_load.unwrap_or(true),
         imaging: None,
         observes: None,
@@ -416,7 +419,6 @@ fn plan(
         liveness: run.liveness,
         progress: run.progress,
         backup: run.backup,
-        any_of: run.any_of,
         required_assertions: suite.require_assertions.clone(),
         known,
         stop: run.stop,
@@ -577,6 +579,7 @@ impl PlannedRun {
             standard: false,
             workload: None,
             skip: BTreeMap::new(),
+            accept_bugs: false,
             known: Vec::new(),
             tests: vec![Run {
                 name: self.name.clone(),
@@ -596,14 +599,13 @@ impl PlannedRun {
                 steps: steps.collect(),
                 mix: None,
                 in_order: self.in_order,
-                optional_faults: self.optional_faults,
+                evidence: self.evidence,
                 sync_before_load: if self.sync_before_load { None } else { Some(false) },
                 gates: self.gates.clone(),
                 checks: self.checks.clone(),
                 liveness: self.liveness,
                 progress: self.progress,
                 backup: self.backup,
-                any_of: self.any_of,
                 known: self.known.clone(),
                 stop: self.stop,
                 expect: self.expect.clone(),
@@ -626,7 +628,7 @@ impl PlannedRun {
 
 /// Creates a fault; the caller numbers it after sorting.
 fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
-    let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
+    let Schedule { before, keep, follow, otherwise, optional, .. } = *schedule;
     PlannedFault {
         id: FaultId(0),
         fault,
@@ -639,7 +641,7 @@ fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFaul
         follow,
         otherwise,
         // The event need not happen in every period.
-        drawn: drawn || (schedule.every.is_some() && schedule.trigger.is_some()),
+        optional: optional || (schedule.every.is_some() && schedule.trigger.is_some()),
         label: schedule.label.clone(),
     }
 }
@@ -652,13 +654,13 @@ fn step_spec(faults: &[&PlannedFault]) -> Step {
 /// Converts the fault back to its suite form. A suite has a single time limit, `at_most`, for both
 /// the start and end conditions. If the plan has two, we use the end's limit.
 fn fault_spec(planned: &PlannedFault) -> FaultSpec {
-    let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *planned;
+    let PlannedFault { before, keep, follow, otherwise, optional, .. } = *planned;
     let mut schedule = Schedule {
         before,
         keep,
         follow,
         otherwise,
-        drawn,
+        optional,
         label: planned.label.clone(),
         ..Schedule::default()
     };

@@ -60,7 +60,7 @@ fn check_unscheduled(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
         ("trigger", spec.schedule.trigger.is_some()),
         ("before", spec.schedule.before.is_some()),
         ("otherwise", spec.schedule.otherwise.is_some()),
-        ("drawn", spec.schedule.drawn),
+        ("optional", spec.schedule.optional),
     ];
     for (key, _) in times.iter().filter(|(_, given)| *given) {
         problems

@@ -103,6 +103,6 @@ fn fixed_start(spec: &FaultSpec) -> Option<Time> {
     let is_fixed = schedule.when.is_none()
         && schedule.trigger.is_none()
         && schedule.every.is_none()
-        && !schedule.drawn;
+        && !schedule.optional;
     if is_fixed { schedule.at } else { None }
 }

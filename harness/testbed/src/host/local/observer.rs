@@ -97,7 +97,7 @@ impl Observed {
         let node = self.node;
         let is_serving = self.stop_exits.is_none() && self.main.exit_status().is_none();
 
-        for Ended { pid, status, was_server } in self.workers.take_ended() {
+        for Ended { pid, status, was_server, was_resident } in self.workers.take_ended() {
             let lost_server = was_server && is_serving;
             match status {
                 Some(status) if lost_server || self.is_hidden_crash(status) => {
@@ -106,6 +106,9 @@ impl Observed {
                 }
                 None if lost_server => {
                     events.emit(Event::WorkerExited { node, pid, exit: WorkerExit::Unknown });
+                }
+                None if was_resident && is_serving => {
+                    events.emit(Event::WorkerExited { node, pid, exit: WorkerExit::Hidden });
                 }
                 _ => {}
             }

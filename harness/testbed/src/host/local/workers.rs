@@ -29,6 +29,8 @@ pub(crate) struct Ended {
     /// `None` if the kernel doesn't tell us.
     pub status: Option<ExitStatus>,
     pub was_server: bool,
+    /// Whether it ran for so long that it was no mere helper for one job.
+    pub was_resident: bool,
 }
 
 struct Worker {
@@ -136,6 +138,7 @@ impl Workers {
                 pid,
                 status: worker.exit_status(),
                 was_server: servers.contains(&pid),
+                was_resident: worker.age >= YOUNG,
             })
             .collect()
     }

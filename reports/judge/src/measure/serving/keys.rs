@@ -43,14 +43,13 @@ fn after_restart(events: &[EventRecord], history: &History) -> Service {
         operations.iter().position(|write| !write.op.is_read()).unwrap_or(operations.len()),
     );
 
-    let context = |what| format!("after the final restart of all nodes, {what}");
+    let context = |what: &str| format!("after the final restart of all nodes, {what}");
     match worst([
         judge_last_reads(reads, &deadline),
         judge_rewrites(&history.header.kind, rewrites, &deadline),
     ]) {
-        Service::Restored => Service::Restored,
-        Service::Unproven(what) => Service::Unproven(context(what)),
-        Service::Failed(what) => Service::Failed(context(what)),
+        Service::Unproven(what) => Service::Unproven(context(&what)),
+        service => service.with(|proof| proof.summary = context(&proof.summary)),
     }
 }
 
@@ -90,8 +89,18 @@ fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -
         // A follower only says that it isn't the leader, so quote a node that accepts other keys.
         let quoted = attempts.iter().rfind(|write| accepting.contains(&write.first_node()));
         let failing = Window { from: first.invoked.at, to: last.invoked.at };
-        Some(deadline.judge_period("a key accepted no write", failing, quoted.unwrap_or(last)))
+        let quoted = quoted.unwrap_or(last);
+
+        // With only one key, we can't tell a stuck key from a store that accepts no writes.
+        if accepting.is_empty() && by_key.len() > 1 {
+            return Some(deadline.judge_period("no key accepted a write", failing, quoted));
+        }
+        Some(of_key(deadline.judge_period("a key accepted no write", failing, quoted), last))
     }))
+}
+
+fn of_key(service: Service, operation: &Operation) -> Service {
+    service.with(|proof| proof.keys = [operation.op.key().clone()].into())
 }
 
 /// A node must not keep refusing one final read while it serves others.
@@ -109,7 +118,7 @@ fn judge_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
         let first = first_failures.entry(subject).or_insert(read);
         if let failed @ Service::Failed(_) = deadline.judge("a key could not be read", first, read)
         {
-            return failed;
+            return of_key(failed, read);
         }
     }
     Service::Restored

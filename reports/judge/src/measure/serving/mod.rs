@@ -17,7 +17,7 @@ use splitbrain_history::{History, Micros, Operation};
 
 pub use self::keys::judge_keys;
 pub use self::nodes::judge_nodes;
-use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunSetup, units};
+use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, Proof, RunSetup, units};
 
 use super::Window;
 use super::starvation::Starvation;
@@ -27,15 +27,15 @@ use super::starvation::Starvation;
 /// overwritten.
 const WRITES_WANTED: usize = 64;
 
-/// What a history shows about the store's service. The strings describe what was not served.
+/// What a history shows about the store's service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Service {
     /// The store serves as it did before the faults.
     Restored,
-    /// We need more operations to tell.
+    /// We need more operations to tell. The string describes what was not served.
     Unproven(String),
-    /// Service was still not restored after the [`Deadline`].
-    Failed(String),
+    /// Service was still not restored after the [`Deadline`], in each of these ways.
+    Failed(Vec<Proof>),
 }
 
 /// The time by which the healed cluster must serve again. Starved time does not count.
@@ -102,7 +102,7 @@ impl Deadline {
         let what =
             format!("{subject} for {}; {}", units::duration(failing.length()), describe(quoted));
         if self.is_missed_by(failing, &quoted.op) {
-            Service::Failed(what)
+            Service::Failed(vec![proof(what, subject, quoted, failing.to)])
         } else {
             Service::Unproven(what)
         }
@@ -118,12 +118,31 @@ pub fn lacks_writes(events: &[EventRecord], history: &History, workloads: usize)
     acknowledged.count() < WRITES_WANTED.div_ceil(workloads)
 }
 
-/// Returns the first proven failure. If there is none, returns the first unproven result.
+/// Returns all proven failures. If there is none, returns the first unproven result.
 pub fn worst(services: impl IntoIterator<Item = Service>) -> Service {
-    let problems = services.into_iter().filter(|service| *service != Service::Restored);
-    problems
-        .min_by_key(|service| matches!(service, Service::Unproven(_)))
-        .unwrap_or(Service::Restored)
+    services.into_iter().fold(Service::Restored, |worst, next| match (worst, next) {
+        (Service::Failed(earlier), Service::Failed(later)) => {
+            Service::Failed([earlier, later].concat())
+        }
+        (Service::Restored, next) | (_, next @ Service::Failed(_)) => next,
+        (worst, _) => worst,
+    })
+}
+
+impl Service {
+    /// Adds to each proven failure.
+    fn with(mut self, change: impl Fn(&mut Proof)) -> Service {
+        if let Service::Failed(proofs) = &mut self {
+            proofs.iter_mut().for_each(change);
+        }
+        self
+    }
+}
+
+/// Returns the proof of a failure. Its `subject` and the error in `quoted` tell it from other failures.
+fn proof(what: String, subject: &str, quoted: &Operation, at: Micros) -> Proof {
+    let message = Some(format!("{subject} … {}", reason(quoted)));
+    Proof { at: Some(at), message, ..Proof::new(what) }
 }
 
 /// Returns when the run entered a phase.
@@ -140,10 +159,13 @@ fn faults(events: &[EventRecord]) -> impl Iterator<Item = &FaultRecord> {
 
 fn describe(failed: &Operation) -> String {
     let node = failed.first_node().map_or(String::new(), |node| format!(" at {node}"));
-    let why = match &failed.outcome {
+    format!("the last attempt{node} was `{}`: {}", failed.op, reason(failed))
+}
+
+fn reason(failed: &Operation) -> &str {
+    match &failed.outcome {
         Outcome::Fail(why) | Outcome::Info(why) => &why.0,
         Outcome::Ok(_) if failed.op.is_read() => "an empty response",
         Outcome::Ok(_) => "no effect",
-    };
-    format!("the last attempt{node} was `{}`: {why}", failed.op)
+    }
 }

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::{NodeId, OpKind};
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Event, EventRecord, Phase, Role};
+use splitbrain_record::{Event, EventRecord, Phase, Proof, Role};
 
 use super::baseline::{Attempt, Baseline, SAMPLE_MIN, attempts};
-use super::{Deadline, Service, describe, faults, time_of, worst};
+use super::{Deadline, Service, describe, faults, proof, time_of, worst};
 use crate::measure::main_faults;
 
 /// How many operations each node must have received since the last heal.
@@ -142,9 +142,14 @@ impl<'h> HealedLoad<'h> {
             describe(last.operation)
         );
 
+        let failure = proof(what, "served … of its last", last.operation, moment);
+
         lacking.retain(|attempt| self.deadline.has_passed(attempt.operation.invoked.at));
         let is_proven = self.falls_short(&lacking) && self.expected(&lacking) >= SAMPLE_MIN as f64;
-        if is_proven { Service::Failed(what) } else { Service::Unproven(what) }
+        if !is_proven {
+            return Service::Unproven(failure.summary);
+        }
+        Service::Failed(vec![Proof { stalled: [node].into(), ..failure }])
     }
 
     fn falls_short(&self, attempts: &[&Attempt<'_>]) -> bool {

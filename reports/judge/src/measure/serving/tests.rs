@@ -138,7 +138,8 @@ fn a_stuck_key_is_quoted_at_a_node_that_accepts_other_keys() {
     let key = |ms: u64| if ms <= 8_070 { "r1" } else { "r0" };
     let history = writes_to(key, 10_100, |_, ms| ms == 8_070);
 
-    let Service::Failed(why) = judge_keys(&events, &history) else { panic!("r0 is stuck") };
+    let Service::Failed(proofs) = judge_keys(&events, &history) else { panic!("r0 is stuck") };
+    let why = &proofs[0].summary;
     assert_eq!(history.operations.last().unwrap().node, Some(NodeId(2)));
     assert!(why.contains("the last attempt at n1 was"), "{why}");
 }

@@ -90,7 +90,13 @@ async fn identify(server: &mut Conn) -> Result<Json, OpError> {
     let cipher = server.query_first("SHOW SESSION STATUS LIKE 'Ssl_cipher'").await;
     let cipher: Option<(String, String)> = cipher.map_err(classify)?;
     let encrypted = cipher.is_some_and(|(_, cipher)| !cipher.is_empty());
-    Ok(json!(Identity { host, database, user, encrypted }))
+
+    // InnoDB's REPEATABLE READ lets a transaction overwrite rows that changed after its snapshot.
+    let query = "SHOW VARIABLES WHERE Variable_name IN ('tx_isolation', 'transaction_isolation')";
+    let setting: Option<(String, String)> = server.query_first(query).await.map_err(classify)?;
+    let is_serializable = setting.is_some_and(|(_, level)| level == "SERIALIZABLE");
+    let isolation = Some(if is_serializable { "serializable" } else { "read-committed" });
+    Ok(json!(Identity { host, database, user, encrypted, isolation }))
 }
 
 async fn mariadb_status(server: &mut Conn) -> Result<Json, OpError> {

@@ -94,7 +94,14 @@ impl Postgres {
     async fn identify(&self, client: &mut Client) -> Result<Json, OpError> {
         let transaction = begin_at_any_server(client).await?;
         let row = self.query(&transaction, IDENTITY, &[]).await?.remove(0);
+        let setting = self.query(&transaction, "SHOW default_transaction_isolation", &[]).await?;
+        let isolation = match setting[0].get(0) {
+            "serializable" => "serializable",
+            "repeatable read" => "snapshot-isolation",
+            _ => "read-committed",
+        };
         Ok(json!(Identity {
+            isolation: Some(isolation),
             host: row.get(0),
             database: row.get(1),
             user: row.get(2),

@@ -82,6 +82,7 @@ async fn identify(redis: &mut MultiplexedConnection, encrypted: bool) -> Result<
     };
 
     Ok(json!(Identity {
+isolation: None,
         host: field("laddr="),
         database: field("db="),
         user: field("user="),

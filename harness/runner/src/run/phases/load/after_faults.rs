@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, select_all};
 use splitbrain_judge::measure::failover;
+use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, ExitCause, Expect, ProcessChange};
 
 /// How many acknowledged writes we wait for after the last heal, over all workloads.
@@ -56,7 +57,7 @@ pub(super) async fn await_outcome(
         () = await_crash(run) => {}
         () = await_violation(run.observed()), if run.plan.expect == Expect::Pass => {}
         // A hand-written test may keep its store down on purpose, and needs all its faults.
-        () = await_standstill(run), if run.plan.optional_faults => {}
+        () = await_standstill(run), if !run.plan.evidence.is_every_fault() => {}
     }
     Ending::InTrouble
 }
@@ -77,12 +78,17 @@ pub(super) async fn await_failover(workload: &Workload<'_>) -> anyhow::Result<()
 async fn await_crash(run: &Run<'_>) {
     let mut events = run.events.subscribe();
     while let Some(record) = events.recv().await {
-        if let Event::Process {
-            change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
-            ..
-        } = record.event
-        {
-            return;
+        match record.event {
+            Event::Process {
+                change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
+                ..
+            } => return,
+            Event::CrashLogged { is_listed: true, .. }
+                if ongoing::has_crashed(&run.events.records()) =>
+            {
+                return;
+            }
+            _ => {}
         }
     }
     std::future::pending().await

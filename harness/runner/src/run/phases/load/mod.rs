@@ -139,7 +139,11 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
 
     // Only a pass needs evidence.
-    if !ongoing::has_failed_to_recover(&run.events.records()) && !run.has_failed_live_check() {
+    let events = run.events.records();
+    if !ongoing::has_failed_to_recover(&events)
+        && !ongoing::has_crashed(&events)
+        && !run.has_failed_live_check()
+    {
         let count = run.loads.len();
         try_join_all(run.loads.iter().map(|load| load.await_evidence(count))).await?;
     }

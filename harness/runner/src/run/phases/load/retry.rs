@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use splitbrain_faults::Injection;
 use splitbrain_faults::schedule::{FaultPlan, PlannedFault};
 use splitbrain_judge::ongoing;
-use splitbrain_record::{FaultEnding, FaultId, OnData, Purpose, StepId};
+use splitbrain_record::{FaultEnding, FaultId, OnData, Purpose, RequiredEvidence, StepId};
 
 use crate::run::phases::load::after_faults::{Ending, await_outcome};
 use crate::run::shared::context::Run;
@@ -57,7 +57,7 @@ fn may_retry(run: &Run<'_>) -> bool {
             || planned.fault.needs().data.is_some_and(OnData::is_destructive)
     };
     // A search would rather spend the time on its next plan.
-    let is_in_search = plan.optional_faults && plan.any_of.is_none();
+    let is_in_search = plan.evidence == RequiredEvidence::AnyFault;
 
     plan.purpose == Purpose::Test
         && plan.faults.iter().any(|fault| fault.step.is_some())

@@ -5,6 +5,7 @@ pub(crate) mod preflight;
 pub(crate) mod ready;
 
 use self::preflight::preflight;
+use crate::run::observers::loaded_files;
 use crate::run::phases::startup::first_start::start_observed;
 use crate::run::phases::startup::ready::await_ready;
 use crate::run::shared::context::CleanupState;
@@ -64,7 +65,10 @@ async fn await_serving(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::
 
     let prepare = async {
         await_ready(run.main_workload()).await?;
-        preflight(run).await
+        let processes = loaded_files::processes(run).await;
+        preflight(run).await?;
+        loaded_files::record_loaded_files(run, &processes).await;
+        Ok(())
     };
     unless_interrupted(run, prepare).await
 }

@@ -15,7 +15,7 @@ const TIME_LIMITS: [CheckName; 5] = [
 
 /// A class of symptoms. The most severe class sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Severity {
+pub enum Severity {
     /// Acknowledged data is gone, or cannot be read.
     Loss,
     /// Any other data anomaly, such as a duplicate.
@@ -26,12 +26,15 @@ pub(super) enum Severity {
     Stale,
     /// A status invariant or one of the user's checks failed.
     Invariant,
+    /// A node crashed.
     Crash,
+    /// The store missed a time limit.
     TimeLimit,
 }
 
 impl Severity {
-    pub(super) fn for_symptom(symptom: &Symptom) -> Severity {
+    /// Returns a symptom's class.
+    pub fn for_symptom(symptom: &Symptom) -> Severity {
         use AnomalyKind::*;
 
         match symptom {
@@ -51,14 +54,13 @@ impl Severity {
 
 /// Returns whether two symptoms tell us the same thing about a store.
 pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
-    // A node that doesn't start is a different problem from a node that is slow.
-    let came_back = &Symptom::Check(CheckName::CameBack);
     match Severity::for_symptom(first) {
-        _ if first == came_back || second == came_back => first == second,
         // A node that forgets its epoch breaks either invariant, depending on who wins the election.
         _ if is_about_epochs(first) => is_about_epochs(second),
-        Severity::WrongData | Severity::Invariant => first == second,
-        severity => severity == Severity::for_symptom(second),
+        severity @ (Severity::Stale | Severity::Isolation) => {
+            severity == Severity::for_symptom(second)
+        }
+        _ => first == second,
     }
 }
 

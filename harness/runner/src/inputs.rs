@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use serde_json::Value as Json;
 use splitbrain_record::FileHashes;
 use splitbrain_results::abandoned::CLAIM;
@@ -68,6 +70,34 @@ pub fn hash_test(run: &PlannedRun) -> FileHashes {
         add_with_modules(&mut files, path);
     }
     hash_all(&files)
+}
+
+/// Hashes the code among the files that a store's processes have loaded. Every run asks for the same
+/// large files, so we read each once, unless it changes.
+pub(crate) fn hash_loaded(paths: &BTreeSet<PathBuf>) -> FileHashes {
+    static CACHE: Mutex<BTreeMap<(PathBuf, SystemTime), FileHashes>> = Mutex::new(BTreeMap::new());
+
+    let mut cache = CACHE.lock();
+    let mut hashes = FileHashes::new();
+    for path in paths {
+        let Ok(modified) = path.metadata().and_then(|file| file.modified()) else { continue };
+        let hash_file = || {
+            let mut files = Files::new();
+            match path.file_name() {
+                // The other libraries in its directory need not be loaded.
+                Some(name) if is_library(path) => drop(files.insert(path.clone(), name.into())),
+                _ => add_with_modules(&mut files, path),
+            }
+            hash_all(&files)
+        };
+        hashes.extend(cache.entry((path.clone(), modified)).or_insert_with(hash_file).clone());
+    }
+    hashes
+}
+
+fn is_library(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.ends_with(".jar") || name.ends_with(".so") || name.contains(".so.")
 }
 
 fn strings(json: &Json) -> Vec<&str> {

@@ -1,0 +1,85 @@
+//! Matches findings against known bugs.
+//!
+//! For example, `{ symptoms: lost-write, under: [disk-torn] }` matches a loss that was proven after a
+//! torn write. It matches no other symptom, and nothing in a run without torn writes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Check, CheckName, Event, Finding, KnownBug, Outcome, RunSetup, Symptom};
+
+use super::context::Context;
+use super::template::occurs;
+
+/// Fills in the entries that match a finding. `is_logged` says whether an entry's `log` text appeared
+/// where it counts for this finding.
+pub(super) fn matched(
+    finding: Finding,
+    setup: &RunSetup,
+    is_logged: impl Fn(&str) -> bool,
+) -> Finding {
+    let matches = |bug: &&KnownBug| {
+        bug.symptoms.contains(&finding.symptom)
+            && bug.affects(&setup.target.version)
+            && bug.under.is_subset(&finding.faults)
+            && bug.message.as_ref().is_none_or(|pattern| says(&finding, pattern))
+            && bug.log.as_deref().is_none_or(&is_logged)
+    };
+
+    // Another entry for the same failure must not lift a deadline.
+    let tolerated = setup.known.iter().filter(|bug| !bug.artifact).filter(matches);
+    let bug = tolerated.min_by_key(|bug| !has_expired(bug, setup)).cloned();
+    let resembles = setup.bugs.iter().chain(&setup.known).find(matches).cloned();
+    Finding { resembles: resembles.filter(|_| bug.is_none()), bug, ..finding }
+}
+
+fn says(finding: &Finding, pattern: &str) -> bool {
+    let is_crash = finding.symptom == Symptom::Check(CheckName::NoCrash);
+    match &finding.message {
+        // The exit status is the same for most crashes.
+        Some(message) if is_crash => occurs(pattern, message),
+        Some(message) => occurs(pattern, message) || occurs(pattern, &finding.what),
+        None => occurs(pattern, &finding.what),
+    }
+}
+
+fn has_expired(bug: &KnownBug, setup: &RunSetup) -> bool {
+    bug.until.is_some_and(|until| setup.day > until)
+}
+
+/// Returns the processes that logged an entry's `log` text, each as a node and the number of its start.
+pub(super) fn logged_by(wanted: &str, run: &Context<'_>) -> BTreeSet<(NodeId, usize)> {
+    let logged = run.events.iter().filter_map(|record| match &record.event {
+        Event::KnownBugLogged { node, start, text } if text == wanted => Some((*node, *start)),
+        _ => None,
+    });
+    logged.collect()
+}
+
+/// Returns the `issue` of each known bug that could have appeared in this run, and whether it did.
+pub(crate) fn appearances(findings: &[Finding], run: &Context<'_>) -> BTreeMap<String, bool> {
+    let faults = run.dated(Finding::new(Symptom::Anything, ""), None).faults;
+    let possible = run.setup.known.iter().filter(|bug| {
+        bug.under.is_subset(&faults) && bug.affects(&run.setup.target.version) && !bug.artifact
+    });
+
+    let mut by_issue: BTreeMap<_, _> = possible.map(|bug| (bug.issue.clone(), false)).collect();
+    by_issue.extend(bugs_in(findings).map(|bug| (bug.issue.clone(), true)));
+    by_issue
+}
+
+/// Requires that no known bug appeared after its `until`. Returns `None` if none appeared.
+pub(crate) fn expiry(findings: &[Finding], setup: &RunSetup) -> Option<Check> {
+    let check = |outcome| Check::new(CheckName::KnownBugs, "none has expired", outcome);
+
+    if let Some(bug) = bugs_in(findings).find(|bug| has_expired(bug, setup)) {
+        let why = format!("{} was to be fixed by {}", bug.issue, bug.until?);
+        return Some(check(Outcome::broken(why)));
+    }
+    let issues: BTreeSet<&str> = bugs_in(findings).map(|bug| bug.issue.as_str()).collect();
+    (!issues.is_empty()).then(|| check(Outcome::Held(Vec::from_iter(issues).join(", "))))
+}
+
+fn bugs_in(findings: &[Finding]) -> impl Iterator<Item = &KnownBug> {
+    findings.iter().filter_map(|finding| finding.bug.as_ref())
+}
