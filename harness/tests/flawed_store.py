@@ -2,7 +2,7 @@
 
 usage: flawed_store.py LISTEN DATA FLAWS_FILE
 
-After a restart, `locked-key` refuses writes to one key, `dead` refuses every request, `crash` exits,
+After a restart, `locked-key` refuses writes to the register r0, `dead` refuses every request, `crash` exits,
 and `panic` loses a thread and then refuses every request. `outside` keeps an encoded log in the
 working directory. Its status always claims to lead term 2.
 """
@@ -28,7 +28,6 @@ if "panic" in ACTIVE:
 values: dict[str, str] = {}
 for line in LOG.read_bytes().splitlines() if LOG.exists() else []:
     values.update(json.loads(base64.b64decode(line)))
-LOCKED = min(values, default=None) if "locked-key" in ACTIVE else None
 
 lock = threading.Lock()
 os.makedirs(DATA, exist_ok=True)
@@ -64,7 +63,7 @@ class Handler(BaseHTTPRequestHandler):
         value = self.rfile.read(int(self.headers["Content-Length"])).decode()
         if {"dead", "panic"} & set(ACTIVE):
             return self.respond(503, "the store is closed")
-        if self.path == LOCKED:
+        if "locked-key" in ACTIVE and self.path.rsplit("/", 1)[1].startswith("r0"):
             return self.respond(409, "the key is locked")
 
         with lock:

@@ -73,9 +73,10 @@ impl Project {
     }
 }
 
-/// Returns the entries for `known` on a screen.
-fn entries(screen: &str) -> Vec<&str> {
-    screen.lines().filter(|line| line.starts_with("  - { symptoms")).collect()
+/// Returns the entries for `known` on a screen whose lines have been joined.
+fn entries(screen: &str) -> Vec<String> {
+    let entries = screen.split(" - { symptoms").skip(1);
+    entries.map(|rest| format!("{{ symptoms{} }}", rest.split(" }").next().unwrap())).collect()
 }
 
 #[test]
@@ -83,7 +84,7 @@ fn entries(screen: &str) -> Vec<&str> {
 fn the_printed_entry_for_a_locked_key_does_not_cover_a_dead_store() {
     let project = Project::new("locked-key", "", KILL);
     let screen = project.ends("run suite.yaml", FAIL, &[]);
-    project.append("suite.yaml", &format!("known:\n{}", entries(&screen).join("\n")));
+    project.append("suite.yaml", &format!("known: [{}]", entries(&screen).join(", ")));
     project.ends("run suite.yaml", PASS, &["Known bugs that appeared"]);
 
     project.write("flaws", "locked-key dead");
