@@ -121,7 +121,7 @@ fn like_inherits_no_tolerance() {
 #[test]
 #[ignore = "long"]
 fn run_and_explore_print_the_same_entry() {
-    let project = Project::new("crash", "survives: nothing", KILL);
+    let project = Project::new("crash", "", KILL);
     let without_issue =
         |screen: &str| entries(screen)[0].split(", issue:").next().map(String::from);
 

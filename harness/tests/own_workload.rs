@@ -159,7 +159,12 @@ fn a_workload_alongside_gets_the_gates_and_a_known_assertion_is_tolerated() {
         Project::new(&[("parallel_driver_a", "ask; report always flawed false; sleep 0.1")]);
     let keys = "workload: commands, alongside: [set], rate: 100, gates: { lost-writes: '= 0' }, \
                 known: { symptoms: 'assert:flawed', issue: '17' }";
-    project.run("{ store: { nodes: 1 } }", keys, 0, &["17 (in r)", "no lost writes"]);
+    project.run(
+        "{ store: { nodes: 1 } }",
+        keys,
+        0,
+        &["17 (assert:flawed failed in r)", "no lost writes"],
+    );
 }
 
 #[test]

@@ -236,11 +236,14 @@ def serve(kind, request):
     # stale-reads: every third read returns the first value of its key.
     if "stale-reads" in FLAWS and kind == "read" and is_hit and status == 200:
         return 200, {"value": first_values[request["key"]]}
-    # stale-once-in-audit: the first ordinary read of a value that the audit has written returns 1 instead.
+    # stale-once-in-audit: the first ordinary read of a value that the audit has written over another returns
+    # the key's first value instead.
     if "stale-once-in-audit" in FLAWS and kind == "read" and status == 200 and int(body["value"]) >= 10**9:
-        requests["read-back"] += not request.get("local")
-        if requests["read-back"] == 1:
-            return 200, {"value": "1"}
+        first = first_values[request["key"]]
+        is_read_back = not request.get("local") and first != body["value"]
+        requests["read-back"] += is_read_back
+        if is_read_back and requests["read-back"] == 1:
+            return 200, {"value": first}
     # answer-KIND=TEXT: every third request of that kind is executed and answered with 200 and TEXT.
     if f"answer-{kind}" in FLAWS and is_hit:
         return 200, FLAWS[f"answer-{kind}"]

@@ -63,7 +63,9 @@ pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
     };
     let mut templates = BTreeSet::new();
     let panics = run.crashes.iter().filter_map(|crash| match &crash.sign {
-        Sign::Log { line, .. } if !is_told(line) && templates.insert(template(line)) => {
+        Sign::Log { line, .. }
+            if !is_told(line) && template(line).is_some_and(|new| templates.insert(new)) =>
+        {
             Some(format!("a thread on {} failed with \"{line}\"", crash.node))
         }
         _ => None,

@@ -180,7 +180,10 @@ fn unverified_test(suite: &SuiteRecord) -> Option<Objection> {
     let mut passed = suite.runs.iter().filter(|run| run.result == RunResult::Pass).filter(is_test);
     passed.find_map(|run| {
         let missing = verification::missing_voucher(run, suite)?;
-        let why = format!("a known bug kept {} from its final checks, and {missing}", run.name);
+        let why = format!(
+            "a known bug kept the test `{}` from its final checks, and {missing}",
+            run.name
+        );
         Some(Objection { result: RunResult::Undecided, why })
     })
 }

@@ -12,14 +12,13 @@ use consistency_checker::types::counter::sums;
 use splitbrain_history::operation::{Op, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, Operation, OperationId, Origin};
-use splitbrain_record::{
-    Convergence, Event, EventRecord, FaultRecord, Leaders, Phase, RunRecord, units,
-};
+use splitbrain_record::{Convergence, EventRecord, FaultRecord, Leaders, RunRecord, units};
 
 use super::wording;
 use crate::checks::shards;
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::convergence::rounds;
+use crate::measure::final_restart;
 use crate::measure::loss::{self, Blame};
 use crate::measure::main_anomaly::main_anomaly;
 
@@ -143,11 +142,6 @@ pub fn first_proven(
     };
     let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
     anomalies.filter(|anomaly| anomaly.kind == kind).filter_map(proven).min()
-}
-
-/// Returns when the audit began to restart all nodes, if it got that far.
-pub fn final_restart(events: &[EventRecord]) -> Option<Micros> {
-    Some(events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?.us)
 }
 
 /// Says which nodes still have some of the lost writes, and which we could not ask.

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::de::IntoDeserializer as _;
 use serde::{Deserialize, Serialize};
 
-/// A kind of fault. Suites and reports call it by its [name](FaultKind::name).
+/// A kind of fault, by the name that suites and reports use.
 #[derive(
     Clone,
     Copy,

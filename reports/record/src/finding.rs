@@ -11,7 +11,7 @@ use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
 
-use super::{Excuse, FaultName, KnownBug, Symptom};
+use super::{CheckName, Excuse, FaultName, KnownBug, Symptom};
 
 /// One kind of anomaly, one distinct crash, or one broken gate.
 #[skip_serializing_none]
@@ -75,6 +75,11 @@ impl Finding {
             resembles: None,
             excuse: None,
         }
+    }
+
+    /// Returns whether this is a crash that only a log shows, such as the panic of one thread.
+    pub fn is_only_logged(&self) -> bool {
+        self.symptom == Symptom::Check(CheckName::NoCrash) && self.outage.is_none()
     }
 }
 

@@ -39,7 +39,9 @@ impl FromStr for Versions {
 
     fn from_str(text: &str) -> Result<Versions, InvalidValue> {
         let (first, last) = text.split_once(" to ").unwrap_or((text, text));
-        let bounds = numbers(first).zip(numbers(last));
+        let is_ascending =
+            |(first, last): &(Vec<u32>, Vec<u32>)| first <= last || first.starts_with(last);
+        let bounds = numbers(first).zip(numbers(last)).filter(is_ascending);
         let versions = bounds.map(|(first, last)| Versions { first, last });
         versions
             .ok_or_else(|| InvalidValue::new("a version such as 3.4, or `3.5.0 to 3.5.27`", text))
@@ -75,6 +77,6 @@ mod tests {
         assert!(includes("3.6.0 to 3.6.8", "v3.6.8-rc1"));
         assert!(!includes("3.6.0 to 3.6.8", "3.6.17"));
         assert!(!includes("3.4", "unknown"));
-        assert!("3.x".parse::<Versions>().is_err());
+        assert!("3.x".parse::<Versions>().is_err() && "3.6 to 3.4".parse::<Versions>().is_err());
     }
 }

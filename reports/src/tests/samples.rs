@@ -223,7 +223,7 @@ fn run(
     let shed = if faults.is_empty() { 0 } else { 2 };
     let events = with_catch_ups(events.records(), &faults);
 
-    let faults = measure::measured_faults(MeasureInput {
+    let faults = measure::faults::measured_faults(MeasureInput {
         history: &history,
         load,
         events: &events,

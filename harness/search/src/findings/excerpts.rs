@@ -9,8 +9,8 @@ use std::path::Path;
 use serde_json::Value as Json;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure;
 use splitbrain_judge::measure::END;
-use splitbrain_judge::violation;
 use splitbrain_record::{Event, Restart};
 use splitbrain_reports::text::{self, StoreSetup, Subject};
 use splitbrain_results::input;
@@ -77,7 +77,7 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
 /// Returns how the audit restarted all nodes, if it got that far.
 pub(super) fn final_restart(run: &FinishedRun) -> Option<Restart> {
     let Event::Setup(setup) = &run.events.first()?.event else { return None };
-    violation::final_restart(&run.events).and(Some(setup.restart))
+    measure::final_restart(&run.events).and(Some(setup.restart))
 }
 
 /// Masks the user's secrets. Also masks the run's throwaway password, which readers would mistake for a leak.

@@ -82,6 +82,7 @@ fn fatal_message_at(lines: &[&str], index: usize) -> Option<String> {
 
     let lowercase = line.to_lowercase();
     let is_fatal = FATAL_MARKERS.iter().any(|marker| lowercase.contains(marker))
+        || lowercase.starts_with("fatal: ")
         || GO_SIGNALS.iter().any(|signal| line.starts_with(signal));
     if !is_fatal {
         return None;

@@ -135,5 +135,11 @@ pub(crate) fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<
     }
 
     let Facts { history, events, .. } = *run;
-    measure::measured_faults(MeasureInput { history, load: run.load(), events, faults, judgements })
+    measure::faults::measured_faults(MeasureInput {
+        history,
+        load: run.load(),
+        events,
+        faults,
+        judgements,
+    })
 }

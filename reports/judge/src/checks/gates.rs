@@ -5,6 +5,8 @@
 //! holds. Between 4 s and 5 s, it is broken. Between 2 s and 4 s we can't tell, so its outcome is
 //! unknown.
 
+#![expect(clippy::result_large_err, reason = "we read each gate once per run")]
+
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_record::{

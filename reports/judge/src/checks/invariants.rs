@@ -14,7 +14,7 @@ use splitbrain_record::{
 };
 
 use crate::facts::Facts;
-use crate::violation::final_restart;
+use crate::measure::final_restart;
 
 /// An invariant violation. Violations sort by time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

@@ -9,9 +9,11 @@ use crate::measure::serving::{self, Deadline, Service, time_of};
 
 /// Evaluates the gate. It has a check for each distinct failure, since a known bug may cover only one.
 pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
-    let nodes =
-        run.setup.has_load_after_heal().then(|| serving::judge_nodes(run.events, run.history));
-    let keys = serving::judge_keys(run.events, run.history);
+    let nodes = run
+        .setup
+        .has_load_after_heal()
+        .then(|| serving::nodes::judge_nodes(run.events, run.history));
+    let keys = serving::keys::judge_keys(run.events, run.history);
 
     let outcome = match serving::worst(nodes.into_iter().chain([keys])) {
         Service::Failed(proofs) => {
@@ -33,7 +35,7 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
 /// Returns the gate as broken wherever the load was not served after the heal, whoever is to blame.
 pub(crate) fn unserved_load(run: &Facts<'_>) -> Vec<Check> {
     let must_serve = !run.setup.needs_operator && run.setup.has_load_after_heal();
-    match must_serve.then(|| serving::judge_nodes(run.events, run.history)) {
+    match must_serve.then(|| serving::nodes::judge_nodes(run.events, run.history)) {
         Some(Service::Failed(proofs)) => {
             distinct(proofs).into_iter().map(|proof| check(Outcome::Broken(proof), run)).collect()
         }

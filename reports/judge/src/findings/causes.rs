@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use splitbrain_record::{CheckName, FaultClass, FaultKind, FaultName, Finding, KnownBug, Symptom};
 
 use super::consequences::{explains, forks_the_log, stall_rank};
+use super::known::LOGGED;
 use super::severity::{Severity, are_alike};
 use super::template::template;
 use crate::measure::main_anomaly::rank;
@@ -95,6 +96,7 @@ pub fn entry(group: &[&Finding], test: &str) -> Option<KnownBug> {
 /// Returns the `message` of a finding's entry.
 fn pattern(finding: &Finding) -> Option<String> {
     match &finding.message {
+        Some(message) if finding.is_only_logged() => template(&format!("{LOGGED}{message}")),
         Some(message) => template(message),
         // A crash without last words has only its first exit status.
         None if finding.symptom == CRASH => {

@@ -96,6 +96,8 @@ fn takes_down(cause: &Finding, effect: &Finding) -> bool {
     let (Some((earlier, later)), Some(outage)) = (ranks, cause.outage) else { return false };
 
     match (&effect.symptom, outage) {
+        // A store that serves other keys is not down.
+        _ if !effect.keys.is_empty() => false,
         // With one node down, a fault on another leaves no majority.
         (Symptom::Check(CheckName::Progress), _) => true,
         (Symptom::Check(CheckName::Serving), Outage::Cluster) => earlier <= later,

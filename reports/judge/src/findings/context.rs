@@ -9,8 +9,8 @@ use splitbrain_record::{
 };
 
 use crate::measure::END;
+use crate::measure::final_restart;
 use crate::measure::members::members_at;
-use crate::violation::final_restart;
 
 /// A run, apart from its history.
 #[derive(Clone, Copy)]

@@ -68,14 +68,19 @@ pub fn disk_error_in(line: &str) -> Option<usize> {
 pub(crate) fn describe(crashes: &[Crash], run: &Context<'_>) -> Vec<Finding> {
     let counted: Vec<&Crash> = crashes.iter().filter(|crash| counts(crash, run)).collect();
 
-    // The last report in the log of a process that then died is that same crash.
+    // The last report in the log of a process that then died is that same crash, unless the process had
+    // other last words.
     let last_words = |exit: &Crash| {
+        let is_cause = |logged: &&Crash| {
+            let lines = logged.line().zip(guessed_cause(exit, run));
+            lines.is_none_or(|(line, (cause, _))| cause.contains(line) || line.contains(cause))
+        };
         let is_own = |logged: &&&Crash| {
             logged.is_of_process(exit.node, exit.start)
                 && logged.line().is_some()
                 && !reports_disk_error(logged, run)
         };
-        counted.iter().rfind(is_own).copied()
+        counted.iter().rfind(is_own).copied().filter(is_cause)
     };
     let exits = || counted.iter().filter(|crash| crash.exited().is_some());
     let is_last_words = |logged: &Crash| {
@@ -89,7 +94,6 @@ pub(crate) fn describe(crashes: &[Crash], run: &Context<'_>) -> Vec<Finding> {
             Sign::Log { line, frames, .. } => Finding {
                 message: Some(line.clone()),
                 frames: frames.clone(),
-                outage: Some(run.outage_without(&[crash.node].into())),
                 ..Finding::new(CRASH, format!("{} logged: {line}", crash.node))
             },
         };
@@ -115,22 +119,24 @@ fn counts(crash: &Crash, run: &Context<'_>) -> bool {
     *is_listed || (line.contains(GO_RUNTIME_ERROR) && had_disk_fault(crash.node, run))
 }
 
-/// Describes an exit with the log line that explains it best.
-fn exit(crash: &Crash, what: &str, last_words: Option<&Crash>, run: &Context<'_>) -> Finding {
-    let guessed = run.events.iter().rev().find_map(|record| match &record.event {
+/// Returns the line that most likely explains an exit, and its stack frames.
+fn guessed_cause<'a>(crash: &Crash, run: &Context<'a>) -> Option<(&'a String, &'a Vec<String>)> {
+    run.events.iter().rev().find_map(|record| match &record.event {
         Event::CrashCause { node, start, line, frames } if crash.is_of_process(*node, *start) => {
             Some((line, frames))
         }
         _ => None,
-    });
+    })
+}
+
+/// Describes an exit with the log line that explains it best.
+fn exit(crash: &Crash, what: &str, last_words: Option<&Crash>, run: &Context<'_>) -> Finding {
     let listed = last_words.and_then(|logged| match &logged.sign {
         Sign::Log { line, frames, .. } => Some((line, frames)),
         Sign::Exit(_) => None,
     });
 
-    // A `crash` string may match a line that only introduces the real error.
-    let has_trace = |(_, frames): &(&String, &Vec<String>)| !frames.is_empty();
-    let (message, frames) = guessed.filter(has_trace).or(listed).or(guessed).unzip();
+    let (message, frames) = guessed_cause(crash, run).or(listed).unzip();
 
     let is_down = run.down.contains(&crash.node);
     let outage = if is_down { run.outage_without(&[crash.node].into()) } else { Outage::Temporary };
@@ -211,7 +217,14 @@ fn safe_stops(run: &Context<'_>) -> impl Iterator<Item = Finding> {
 fn distinct(crashes: Vec<Finding>) -> Vec<Finding> {
     let identity = |crash: &Finding| {
         let Finding { message, frames, provocation, bug, resembles, .. } = crash.clone();
-        (message.as_deref().and_then(template), frames, provocation, bug, resembles)
+        (
+            crash.is_only_logged(),
+            message.as_deref().and_then(template),
+            frames,
+            provocation,
+            bug,
+            resembles,
+        )
     };
 
     let mut findings: Vec<Finding> = Vec::new();

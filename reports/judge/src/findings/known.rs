@@ -11,6 +11,9 @@ use splitbrain_record::{Check, CheckName, Event, Finding, KnownBug, Outcome, Run
 use super::context::Context;
 use super::template::occurs;
 
+/// How the message of a crash begins if only a log shows it.
+pub(super) const LOGGED: &str = "logged: ";
+
 /// Fills in the entries that match a finding. `is_logged` says whether an entry's `log` text appeared
 /// where it counts for this finding.
 pub(super) fn matched(
@@ -36,6 +39,8 @@ pub(super) fn matched(
 fn says(finding: &Finding, pattern: &str) -> bool {
     let is_crash = finding.symptom == Symptom::Check(CheckName::NoCrash);
     match &finding.message {
+        // An entry for a panic that the process survives must not cover its death.
+        Some(message) if finding.is_only_logged() => occurs(pattern, &format!("{LOGGED}{message}")),
         // The exit status is the same for most crashes.
         Some(message) if is_crash => occurs(pattern, message),
         Some(message) => occurs(pattern, message) || occurs(pattern, &finding.what),

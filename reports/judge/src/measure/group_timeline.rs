@@ -7,9 +7,9 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::GroupId;
 
+use super::Window;
 use super::cluster::ClusterHistory;
 use super::gaps::IDLE_MAX;
-use super::timeline::Timeline;
 
 /// A group's state in one column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +46,7 @@ impl GroupRow {
 
 /// Returns a row for each group, or no rows if the store is not sharded.
 pub(super) fn rows(
-    timeline: &Timeline,
+    columns: &[Window],
     history: &History,
     cluster: &ClusterHistory,
 ) -> Vec<GroupRow> {
@@ -55,7 +55,7 @@ pub(super) fn rows(
     let mut rows = Vec::new();
     for (group, nodes) in cluster.groups.all() {
         let own_operations = operations.remove(&group).unwrap_or_default();
-        let states = states(timeline, cluster.in_group(Some(group)), &own_operations);
+        let states = states(columns, cluster.in_group(Some(group)), &own_operations);
         rows.push(GroupRow { group, nodes, states });
     }
     rows
@@ -63,15 +63,14 @@ pub(super) fn rows(
 
 /// Returns one group's state in each column. Leaders are sampled at the column's midpoint.
 fn states(
-    timeline: &Timeline,
+    columns: &[Window],
     roles: &ClusterHistory,
     operations: &[&Operation],
 ) -> Vec<GroupState> {
     let has_roles = !roles.terms().is_empty();
 
     let mut states = Vec::new();
-    for (column, is_failing) in failing(timeline, operations).into_iter().enumerate() {
-        let window = timeline.window_of(column);
+    for (window, is_failing) in columns.iter().zip(failing(columns, operations)) {
         let leaders = roles.leaders(Micros(window.from.0.midpoint(window.to.0)));
         states.push(match leaders[..] {
             [] if has_roles => GroupState::NoLeader,
@@ -86,16 +85,17 @@ fn states(
 
 /// Returns, for each column, whether all writes sent in it failed. A column without writes counts
 /// as failing if a recent column was failing, unless the next write succeeded.
-fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
+fn failing(columns: &[Window], operations: &[&Operation]) -> Vec<bool> {
     // `None` stands for a column without writes.
-    let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];
+    let mut failed: Vec<Option<bool>> = vec![None; columns.len()];
     for write in operations.iter().filter(|operation| !operation.op.is_read()) {
-        if let Some(column) = timeline.column_of(write.invoked.at) {
+        let column = columns.partition_point(|window| window.to <= write.invoked.at);
+        if columns.get(column).is_some_and(|window| window.contains(write.invoked.at)) {
             *failed[column].get_or_insert(true) &= write.reply().is_none();
         }
     }
 
-    let recent = (IDLE_MAX.0 / timeline.column.0) as usize;
+    let recent = columns.first().map_or(0, |window| (IDLE_MAX.0 / window.length().0) as usize);
     let is_failing = |column: usize| {
         let previous_failed = failed[..=column].iter().rev().take(recent + 1).flatten().next();
         let next_failed = failed[column..].iter().flatten().next();

@@ -27,7 +27,7 @@ use splitbrain_record::{EventRecord, FaultId, FaultRecord};
 
 use super::Window;
 use super::cluster::ClusterHistory;
-use crate::violation::final_restart;
+use crate::measure::final_restart;
 
 /// Summarizes the acknowledged writes that were lost.
 #[derive(Clone, Debug, PartialEq, Eq)]

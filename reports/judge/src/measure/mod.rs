@@ -13,6 +13,7 @@ pub mod coverage;
 pub mod database;
 pub mod doubt;
 pub mod failover;
+pub mod faults;
 pub mod gaps;
 pub mod group_timeline;
 pub mod groups;
@@ -37,11 +38,6 @@ pub mod timeline;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{Event, EventRecord, FaultRecord, Interval, Phase};
-
-use self::cluster::ClusterHistory;
-use self::doubt::Doubt;
-use self::outage::Outages;
-use self::recovery::Recoveries;
 
 /// A time after all events.
 pub const END: Micros = Micros(u64::MAX);
@@ -105,33 +101,9 @@ pub struct MeasureInput<'a> {
     pub judgements: &'a [Judgement],
 }
 
-/// Returns the faults with their outages, recoveries and lost writes filled in. The gates, the
-/// reports and `summary.json` all use these records.
-pub fn measured_faults(run: MeasureInput<'_>) -> Vec<FaultRecord> {
-    let MeasureInput { history, load, events, faults, judgements } = run;
-    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
-    let lost = loss::lost_writes(judgements);
-    let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
-
-    let doubt = Doubt::new(events, faults);
-    let restart = events.iter().find(|record| record.event == Event::Phase(Phase::Restart));
-    let until_restart = Window { from: load.from, to: restart.map_or(END, |record| record.us) };
-    let outages = Outages::new(history, &cluster.groups, until_restart, load.to);
-    let recoveries = Recoveries::new(run, &outages);
-
-    let mut measured = Vec::new();
-    for fault in faults {
-        let (unavailable, group) = outages.longest(fault, faults, &doubt).unzip();
-        let is_loss_known = lost.is_some() && Window::from_fault(fault).is_some();
-        measured.push(FaultRecord {
-            unavailable,
-            unavailable_group: group.unwrap_or_default(),
-            recovered_after: recoveries.after(fault, &doubt),
-            lost_writes: is_loss_known.then(|| loss.as_ref().map_or(0, |loss| loss.by(fault.id))),
-            ..fault.clone()
-        });
-    }
-    measured
+/// Returns when the audit began to restart all nodes, if it got that far.
+pub fn final_restart(events: &[EventRecord]) -> Option<Micros> {
+    Some(events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?.us)
 }
 
 /// Returns the longest recovery among measured faults; `None` if none was healed.

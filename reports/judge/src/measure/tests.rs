@@ -6,6 +6,7 @@ use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_record::testing::{HistoryBuilder, fault};
 use splitbrain_record::{Effect, Event, GroupId, Link, OnLinks, ReplicaRecord, Role};
 
+use super::faults::measured_faults;
 use super::*;
 
 const LOAD: u64 = 12_000;

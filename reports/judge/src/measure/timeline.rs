@@ -127,7 +127,9 @@ impl Timeline {
         let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
         timeline.nodes =
             cluster.nodes().map(|node| (node, timeline.node_states(&cluster, node))).collect();
-        timeline.groups = group_timeline::rows(&timeline, history, &cluster);
+        let columns: Vec<Window> =
+            (0..timeline.columns.len()).map(|column| timeline.window_of(column)).collect();
+        timeline.groups = group_timeline::rows(&columns, history, &cluster);
         timeline.moves =
             cluster.groups.moves().filter_map(|moved| timeline.column_of(moved.seen)).collect();
         timeline.faults = faults.iter().filter_map(|fault| timeline.span(fault)).collect();

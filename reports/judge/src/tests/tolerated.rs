@@ -322,3 +322,18 @@ fn overload_does_not_explain_prompt_errors() {
         evaluate(&events, &history).unwrap().record.fails_for(&Symptom::Check(CheckName::Serving))
     );
 }
+
+#[test]
+fn the_entry_for_a_panic_that_its_process_survives_covers_neither_its_death_nor_a_stall() {
+    let panic = OTHER_CRASH.replace("n2", "n3");
+    let survived = judge_case("pass", &[], &[&panic]);
+    let entry = findings::entry(&[&survived.findings[0]], "test").unwrap();
+    let bug = [known(&format!(r#""symptoms":"no-crash","message":"{}""#, entry.message.unwrap()))];
+
+    assert_eq!(judge_case("pass", &bug, &[&panic]).result, Pass);
+    assert_eq!(judge_case("crash", &bug, &[&panic]).result, Fail);
+    assert_eq!(
+        judge_case("pass", &bug, &[&panic, &NEVER_SETTLED.replace("n1", "n3")]).result,
+        Fail
+    );
+}

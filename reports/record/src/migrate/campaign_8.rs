@@ -27,6 +27,7 @@ fn cause(seen: &Json) -> Json {
             "is_baseline": seen["fault_classes"] == json!([]),
             "message": seen["message"],
             "frames": seen["frames"],
+            "outage": (seen["symptom"] == "no-crash").then_some("nodes"),
         },
         "crashed_at": seen["crashed_at"],
         "log_excerpt": seen["log_excerpt"],

@@ -16,7 +16,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::{Micros, Operation, Origin};
 use splitbrain_judge::measure::cluster::{ClusterHistory, NodeState};
 use splitbrain_judge::measure::{END, Window};
-use splitbrain_judge::violation::{self, Violation};
+use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
 use splitbrain_record::{
     Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, ProcessChange, Restart, RunRecord,
@@ -276,7 +276,7 @@ fn final_restart(detail: &RunDetail) -> Option<Milestone> {
         Restart::PowerFailure => "power failure on all nodes",
         Restart::Kill | Restart::Nothing => "killed all nodes",
     };
-    let at = violation::final_restart(&detail.events)?;
+    let at = splitbrain_judge::measure::final_restart(&detail.events)?;
     Some(Subject::FinalRestart.at(at, format!("{action} (the final restart)")))
 }
 

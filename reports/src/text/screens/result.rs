@@ -1,7 +1,6 @@
 //! The document for a suite's result: a line for each test, what held, each failure's story, and
 //! the verdict on the last line.
 
-use splitbrain_judge::verification::is_unverified;
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, units};
 
 use super::{database, run};
@@ -203,9 +202,7 @@ fn passed(doc: &mut Document, suite: &SuiteRecord, detail: LoadDetail<'_>) {
             units::counted(tests.iter().map(|run| words::faults_seen(run).0).sum(), "fault");
         let targets = words::targets(&named);
         doc.paragraph("", &format!("Results for {targets} after {operations} and {faults}:"));
-        let mut verified = tests.clone();
-        verified.retain(|test| !is_unverified(test));
-        doc.items("  ✓ ", checked::guarantees(&verified));
+        doc.items("  ✓ ", checked::guarantees(&tests));
     }
 
     if findings::come_first(suite) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consistency_checker::final_state::agreement;
 use splitbrain_history::level::Level;
 use splitbrain_history::verdict::{Judgement, Verdict};
+use splitbrain_judge::verification::is_unverified;
 use splitbrain_record::{
     Check, CheckName, FaultClass, Metric, Outcome, RunRecord, SuiteRecord, units,
 };
@@ -14,10 +15,12 @@ use crate::text::layout::document::Document;
 
 /// Returns a phrase for each guarantee that held in these runs.
 pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
+    let verified = runs.iter().filter(|run| !is_unverified(run)).flat_map(|run| run.workloads());
+    let verified: Vec<&RunRecord> = verified.collect();
     let runs: &[&RunRecord] = &runs.iter().flat_map(|run| run.workloads()).collect::<Vec<_>>();
 
-    let mut all: Vec<_> = consistent(runs).into_iter().collect();
-    all.extend(durable(runs));
+    let mut all: Vec<_> = consistent(&verified).into_iter().collect();
+    all.extend(durable(&verified));
     all.extend(with_share("all replicas ended with the same data", runs, has_equal_replicas));
     let with_faults: Vec<&RunRecord> =
         runs.iter().copied().filter(|run| !run.faults.is_empty()).collect();

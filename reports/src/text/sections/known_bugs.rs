@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_judge::verification::{is_unverified, missing_voucher};
-use splitbrain_record::{CheckName, Finding, RunRecord, RunResult, SuiteRecord, Symptom};
+use splitbrain_record::{CheckName, Excuse, Finding, RunRecord, RunResult, SuiteRecord, Symptom};
 
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
@@ -39,8 +39,11 @@ fn describe(issue: &str, suite: &SuiteRecord) -> String {
 
     let mut counts: BTreeMap<&Symptom, u64> = BTreeMap::new();
     for run in runs {
-        let is_own =
-            |finding: &&Finding| finding.bug.as_ref().is_some_and(|bug| bug.issue == issue);
+        let is_own = |finding: &&Finding| {
+            finding.bug.as_ref().is_some_and(|bug| bug.issue == issue)
+                || (finding.excuse == Some(Excuse::KnownConsequence)
+                    && run.known_bugs_seen().len() == 1)
+        };
         // Every workload sees the same crashes and stalls.
         let anomalies = run
             .alongside

@@ -91,8 +91,7 @@ fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -
         let failing = Window { from: first.invoked.at, to: last.invoked.at };
         let quoted = quoted.unwrap_or(last);
 
-        // With only one key, we can't tell a stuck key from a store that accepts no writes.
-        if accepting.is_empty() && by_key.len() > 1 {
+        if accepting.is_empty() {
             return Some(deadline.judge_period("no key accepted a write", failing, quoted));
         }
         Some(of_key(deadline.judge_period("a key accepted no write", failing, quoted), last))

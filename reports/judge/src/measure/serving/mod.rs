@@ -4,19 +4,17 @@
 //! restarts. At first the result is unproven, since n3 may still recover. If n3 keeps failing past
 //! the deadline, the store has failed.
 //!
-//! [`judge_nodes`] looks at the load, and [`judge_keys`] at the final audit's operations.
+//! [`nodes`] looks at the load, and [`keys`] at the final audit's operations.
 
 mod baseline;
-mod keys;
-mod nodes;
+pub mod keys;
+pub mod nodes;
 #[cfg(test)]
 mod tests;
 
 use splitbrain_history::operation::{Op, Outcome};
 use splitbrain_history::{History, Micros, Operation};
 
-pub use self::keys::judge_keys;
-pub use self::nodes::judge_nodes;
 use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, Proof, RunSetup, units};
 
 use super::Window;

@@ -5,6 +5,8 @@ use splitbrain_history::operation::{ClientId, Key, NodeId, Reason, Reply, Value}
 use splitbrain_history::{Header, Origin, Timestamp, jsonl};
 use splitbrain_record::{Role, json};
 
+use super::keys::judge_keys;
+use super::nodes::judge_nodes;
 use super::*;
 
 const HEALED: u64 = 3_000;

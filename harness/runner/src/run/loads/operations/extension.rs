@@ -37,7 +37,7 @@ struct Evidence {
 
 impl Evidence {
     fn collect(events: &[EventRecord], history: History, workloads: usize) -> Evidence {
-        let service = serving::judge_nodes(events, &history);
+        let service = serving::nodes::judge_nodes(events, &history);
         let history = ended_now(history);
         let is_thin =
             lacks_load(events, &history) || serving::lacks_writes(events, &history, workloads);
