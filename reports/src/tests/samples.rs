@@ -234,10 +234,8 @@ fn run(
     let verdict = judgements.iter().map(|j| j.verdict).reduce(Verdict::and).unwrap();
     let availability = availability::over_load(&history, load, shed);
     let gates = gates(availability.ok, availability.asked);
-    let mut checks = [gates, evidence(&faults, &history), violations(&judgements)].concat();
-    for check in checks.iter_mut().filter(|check| check.outcome.is_broken()) {
-        check.excuse = spec.expectation.anomaly().map(|_| Excuse::Canary);
-    }
+    let checks = [gates, evidence(&faults, &history), violations(&judgements)].concat();
+    let checks = with_excuses(checks, &spec.expectation);
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
             splitbrain_judge::violation::describe(&history, &judgements, None, &events, &faults)
@@ -315,6 +313,13 @@ fn target(profile: &str) -> TargetRecord {
         inputs: Default::default(),
         network: Some(splitbrain_record::NetworkPath::Switch),
     }
+}
+
+fn with_excuses(mut checks: Vec<Check>, expect: &Expect) -> Vec<Check> {
+    for check in checks.iter_mut().filter(|check| check.outcome.is_broken()) {
+        check.excuse = expect.anomaly().map(|_| Excuse::Canary);
+    }
+    checks
 }
 
 fn findings(checks: &[Check], faults: &[FaultRecord]) -> Vec<Finding> {

@@ -39,12 +39,10 @@ pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check
     judge::not_applicable(&described_setup(plan, description, record))
 }
 
-/// Returns the target's `bugs` that could appear in this plan, unless the user tolerates them.
+/// Returns the target's `bugs` that could appear in this plan.
 pub(super) fn recognized_bugs(plan: &PlannedRun, description: &Description) -> Vec<KnownBug> {
     let mut bugs = description.general.bugs.clone();
-    bugs.retain(|bug| {
-        bug.applies_to(plan.test.as_ref().unwrap_or(&plan.name)) && !plan.known.contains(bug)
-    });
+    bugs.retain(|bug| bug.applies_to(plan.test.as_ref().unwrap_or(&plan.name)));
     bugs
 }
 

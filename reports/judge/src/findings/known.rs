@@ -68,7 +68,9 @@ pub(crate) fn appearances(findings: &[Finding], run: &Context<'_>) -> BTreeMap<S
         bug.under.is_subset(&faults) && bug.affects(&run.setup.target.version) && !bug.artifact
     });
 
-    let mut by_issue: BTreeMap<_, _> = possible.map(|bug| (bug.issue.clone(), false)).collect();
+    // The user can't remove a target's bug, so we don't say that it was absent.
+    let own = possible.filter(|bug| !run.setup.bugs.contains(bug));
+    let mut by_issue: BTreeMap<_, _> = own.map(|bug| (bug.issue.clone(), false)).collect();
     by_issue.extend(bugs_in(findings).map(|bug| (bug.issue.clone(), true)));
     by_issue
 }
