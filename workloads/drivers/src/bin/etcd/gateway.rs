@@ -81,7 +81,7 @@ impl Member {
         let id = |name| header[name].as_str().and_then(|id| id.parse::<u64>().ok()).unwrap_or(0);
 
         Identity {
-isolation: None,
+            isolation: None,
             host: format!("member {:x}", id("member_id")),
             database: format!("{:x}", id("cluster_id")),
             user: self.login.as_ref().map_or("anonymous", |(user, _)| user).to_string(),

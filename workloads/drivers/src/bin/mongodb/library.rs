@@ -117,7 +117,7 @@ impl Session {
         let users = status.get_document("authInfo")?.get_array("authenticatedUsers")?;
         let user = users.first().and_then(|user| user.as_document()?.get_str("user").ok());
         Ok(Identity {
-isolation: None,
+            isolation: None,
             // Only replica set members report their address.
             host: hello.get_str("me").unwrap_or("a standalone server or router").to_string(),
             database: self.pairs.namespace().db,

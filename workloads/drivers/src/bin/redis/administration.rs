@@ -82,7 +82,7 @@ async fn identify(redis: &mut MultiplexedConnection, encrypted: bool) -> Result<
     };
 
     Ok(json!(Identity {
-isolation: None,
+        isolation: None,
         host: field("laddr="),
         database: field("db="),
         user: field("user="),
