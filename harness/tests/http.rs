@@ -1,0 +1,1 @@
+//! Correct stores that use ordinary features of HTTP pass.

@@ -1,0 +1,1 @@
+//! Listings that lack an element, and idempotency keys.

@@ -1,0 +1,1 @@
+//! What we assume about other programs agrees with their manuals.

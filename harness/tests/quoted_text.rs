@@ -1,0 +1,1 @@
+//! A store's text stays text in reports, logs and printed commands.

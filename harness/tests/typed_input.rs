@@ -1,0 +1,1 @@
+//! Files as people type them: their text survives, or the message names the cause.
