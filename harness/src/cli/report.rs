@@ -15,6 +15,7 @@ use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_search::findings::read_detail;
 
+use super::screen::print_export;
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, eprint, print};
 
@@ -69,13 +70,13 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         Format::Json => json::write_suite(&summary, &mut bytes),
         Format::Junit => junit::write_suite(&summary, &mut bytes),
         Format::Markdown => {
-            print(&markdown::suite(&summary, &|run| detail(&directory, run)));
+            print_export(&markdown::suite(&summary, &|run| detail(&directory, run)));
             return Ok(ExitCode::Pass);
         }
         Format::Github => github::write_suite(&summary, &mut bytes),
         Format::Svg => {
             let run = one_run(&summary)?;
-            print(&svg::run(run, &required_detail(&directory, run)?));
+            print_export(&svg::run(run, &required_detail(&directory, run)?));
             return Ok(ExitCode::Pass);
         }
         Format::Text => {
@@ -85,7 +86,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     };
     written.context("cannot write the report")?;
 
-    print(&String::from_utf8_lossy(&bytes));
+    print_export(&String::from_utf8_lossy(&bytes));
     Ok(ExitCode::Pass)
 }
 
@@ -191,7 +192,10 @@ pub(super) fn one_run(summary: &SuiteRecord) -> Result<&RunRecord, Failure> {
         Some(run) if runs.len() == 1 || run.result != RunResult::Pass => Ok(run),
         Some(first) => Err(Failure::usage(Diagnostic::new(
             format!("this suite has {} runs, and all of them passed", runs.len()),
-            format!("give the directory of a run, such as {directory}/{}", first.directory),
+            format!(
+                "give the directory of a run, such as {}",
+                page::quoted(&format!("{directory}/{}", first.directory))
+            ),
         ))),
     }
 }

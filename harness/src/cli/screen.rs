@@ -3,7 +3,7 @@
 //! Much of what we print comes from files that someone else wrote. For example, a run's name in a
 //! downloaded `summary.json` could hold an escape sequence that rewrites the reader's screen. So we
 //! replace every control character here, except line feeds, tabs and our own colors. We also mask
-//! the passwords in URLs.
+//! the passwords in URLs, and disarm any text that a CI runner would take for a command.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,8 +18,17 @@ pub(super) static STDOUT_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// Prints on stdout. A closed pipe or terminal does not change the exit code, but a full disk does.
 pub(super) fn print(text: &str) {
+    note_failure(try_print(text));
+}
+
+/// Like [`print`], for a format that another program reads and that has its own escapes.
+pub(super) fn print_export(text: &str) {
+    note_failure(write_out(&printable(text, false)));
+}
+
+fn note_failure(written: io::Result<()>) {
     const EIO: i32 = nix::errno::Errno::EIO as i32;
-    let Err(error) = try_print(text) else { return };
+    let Err(error) = written else { return };
 
     let is_closed = error.kind() == io::ErrorKind::BrokenPipe || error.raw_os_error() == Some(EIO);
     if !is_closed && !STDOUT_FAILED.swap(true, Ordering::Relaxed) {
@@ -29,7 +38,10 @@ pub(super) fn print(text: &str) {
 
 /// Like [`print`], but leaves errors to the caller.
 pub(super) fn try_print(text: &str) -> io::Result<()> {
-    let text = filtered(text, style::stdout_color());
+    write_out(&filtered(text, style::stdout_color()))
+}
+
+fn write_out(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()
@@ -59,6 +71,11 @@ impl Write for Log {
 
 /// Returns the text that is safe to show.
 pub(super) fn filtered(text: &str, keeps_colors: bool) -> String {
+    page::without_workflow_commands(&printable(text, keeps_colors))
+}
+
+/// Removes passwords and control characters.
+fn printable(text: &str, keeps_colors: bool) -> String {
     let text = url_password::masked(text);
     let mut pieces = text.split('\x1b');
 

@@ -20,6 +20,9 @@ const HANGING_INDENT: usize = 4;
 /// Ends a command line that continues on the next line.
 const CONTINUATION: &str = " \\";
 
+/// Begins each line that quotes another program's output, after the indentation.
+pub const QUOTE_MARK: &str = "| ";
+
 thread_local! {
     /// The screen width in columns, or `None` for a file or a pipe.
     static COLUMNS: Cell<Option<usize>> = const { Cell::new(None) };
@@ -67,20 +70,31 @@ pub fn fitted(text: &str) -> String {
     text.split('\n').flat_map(fit).collect::<Vec<_>>().join("\n")
 }
 
-/// Breaks a line at spaces. Only breaks a word if the word alone is wider than the screen.
+/// Breaks a line at spaces. Only breaks a word if the word alone is wider than the screen. Each
+/// piece of a quoted line keeps its [`QUOTE_MARK`].
 pub fn fit(line: &str) -> Vec<String> {
     let Some(limit) = COLUMNS.get() else { return vec![line.to_string()] };
     if length(line.trim_end()) <= limit {
         return vec![line.trim_end().to_string()];
     }
 
-    // Indent less rather than break a word, such as a path, that fits on a line of its own.
     let blanks = line.len() - line.trim_start_matches(' ').len();
+    if let Some(quoted) = line[blanks..].strip_prefix(QUOTE_MARK) {
+        let margin = " ".repeat(blanks.min(limit / 2)) + QUOTE_MARK;
+        let pieces = break_line(quoted, "", limit - margin.len());
+        return pieces.iter().map(|piece| format!("{margin}{piece}")).collect();
+    }
+
+    // Indent less rather than break a word, such as a path, that fits on a line of its own.
     let longest = line.split(' ').map(length).filter(|word| *word <= limit).max().unwrap_or(0);
     let indent = " ".repeat((blanks + HANGING_INDENT).min(limit / 2).min(limit - longest));
+    break_line(line, &indent, limit)
+}
 
+/// Breaks a line into pieces of at most `limit` columns. All but the first start with `indent`.
+fn break_line(line: &str, indent: &str, limit: usize) -> Vec<String> {
     let options = textwrap::Options::new(limit)
-        .subsequent_indent(&indent)
+        .subsequent_indent(indent)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
     let lines = textwrap::wrap(line, options).into_iter();
     lines.filter(|line| !line.trim().is_empty()).map(Into::into).collect()
@@ -167,6 +181,26 @@ pub fn without_controls(text: &str) -> String {
 fn is_control(glyph: char) -> bool {
     let reorders_text = matches!(glyph, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     reorders_text || (glyph.is_control() && !matches!(glyph, '\n' | '\t'))
+}
+
+/// Disarms the text that a CI runner would obey in a job's log. `text` must already be wrapped.
+///
+/// GitHub's runner obeys `::name` at the start of a line, even after whitespace, so we mark such a
+/// line as a quotation. It obeys `##[name]` anywhere, as Azure's does with `##vso[name]`, so we put
+/// a space before that bracket.
+pub fn without_workflow_commands(text: &str) -> String {
+    let mut disarmed = String::new();
+    for line in text.split_inclusive('\n') {
+        let content = line.trim_start();
+        disarmed += &line[..line.len() - content.len()];
+
+        // An IPv6 address such as `::1` is not a command.
+        if content.strip_prefix("::").is_some_and(|name| name.starts_with(char::is_alphabetic)) {
+            disarmed += QUOTE_MARK;
+        }
+        disarmed += content;
+    }
+    disarmed.replace("##[", "## [").replace("##vso[", "##vso [")
 }
 
 /// Quotes a path for a shell command.

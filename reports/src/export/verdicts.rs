@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_history::verdict::Verdict;
 use splitbrain_record::{Expect, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 
+use crate::text::layout::markdown_text::{Place, code_span};
 use crate::text::layout::words;
 
 /// The built-in store's name.
@@ -206,9 +207,8 @@ fn faults(run: &RunRecord) -> String {
     counts.join(", ")
 }
 
-/// Formats a code span for a table cell, which a `|` or a newline would end.
 fn code(text: &str) -> String {
-    format!("`{}`", text.replace('|', "\\|").replace(['\n', '\r'], " "))
+    code_span(text, Place::Cell)
 }
 
 #[cfg(test)]

@@ -5,3 +5,4 @@ mod golden;
 mod json;
 pub(crate) mod samples;
 mod screens;
+mod store_text;

@@ -22,7 +22,7 @@ use anyhow::bail;
 use splitbrain_config::usage::usage;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{Diagnostic, FaultId, Symptom};
+use splitbrain_record::{Diagnostic, FaultId, Symptom, page};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 use splitbrain_results::directory::{self, RunDirectory};
 use splitbrain_runner::suite;
@@ -115,7 +115,7 @@ impl RecordedFailure {
             }
             Symptom::Check(_) => {}
             Symptom::Anything => {
-                let path = recorded.directory.path().display();
+                let path = page::quoted(&recorded.directory.path().to_string_lossy());
                 let message = format!(
                     "{path} did not fail, or its suite's summary is missing: expected an anomaly \
                      or a failed gate"

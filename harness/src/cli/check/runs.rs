@@ -11,7 +11,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Cause, Diagnostic, Event, EventRecord, RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{
+    Cause, Diagnostic, Event, EventRecord, RunRecord, RunResult, SuiteRecord, page,
+};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::{plan, summary};
@@ -133,8 +135,8 @@ fn incomplete_run(directory: &RunDirectory) -> Failure {
          `alongside` are missing, so the run cannot be judged",
         directory.events().display()
     );
-    let help =
-        format!("to check only its history: splitbrain check {}", directory.history().display());
+    let history = page::quoted(&directory.history().to_string_lossy());
+    let help = format!("to check only its history: splitbrain check {history}");
     Failure::usage(Diagnostic::new(message, help))
 }
 

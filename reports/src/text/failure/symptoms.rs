@@ -121,7 +121,9 @@ fn user_failures(run: &RunRecord, medium: Medium) -> Vec<Symptom> {
         run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
     {
         let headline = format!("your check script {} failed", script.name);
-        symptoms.push(symptom(&[vec![headline], quote(&script.output, medium)].concat()));
+        let mut failure = symptom(&[headline]);
+        quote(&mut failure, last_lines(&script.output, medium));
+        symptoms.push(failure);
     }
     symptoms
 }
@@ -142,21 +144,24 @@ fn incident_symptom(run: &RunRecord, incident: &Incident, medium: Medium) -> Sym
         },
     };
     sentences.extend(details.clone());
-    sentences.extend(quote(output, medium));
-    symptom(&sentences)
+
+    let mut doc = symptom(&sentences);
+    quote(&mut doc, last_lines(output, medium));
+    doc
 }
 
-fn quote(output: &[String], medium: Medium) -> Vec<String> {
+fn last_lines(output: &[String], medium: Medium) -> &[String] {
     let count = if matches!(medium, Medium::Screen | Medium::Summary) {
         OUTPUT_LINES
     } else {
         output.len()
     };
-    output[output.len().saturating_sub(count)..]
-        .iter()
-        .filter(|line| !line.trim().is_empty())
-        .map(|line| format!("| {line}"))
-        .collect()
+    &output[output.len().saturating_sub(count)..]
+}
+
+fn quote(doc: &mut Symptom, lines: &[String]) {
+    let lines = lines.iter().filter(|line| !line.trim().is_empty());
+    doc.quote(lines.map(|line| table::shortened(line, SENTENCE_MAX)));
 }
 
 fn is_crash(finding: &Finding) -> bool {
@@ -175,10 +180,12 @@ fn crash_symptom(crash: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -
     let has_exited = detail.is_none_or(|detail| detail.events.iter().any(is_exit));
     let verb = if has_exited { "crashed" } else { "reported a crash" };
 
-    let mut sentences =
-        vec![format!("{} {verb}; {first} logged:", words::row(&nodes)), format!("| {line}")];
-    sentences.extend(crash.frames.iter().map(|frame| format!("| at {frame}")));
-    symptom(&sentences)
+    let mut logged = vec![line.clone()];
+    logged.extend(crash.frames.iter().map(|frame| format!("at {frame}")));
+
+    let mut doc = symptom(&[format!("{} {verb}; {first} logged:", words::row(&nodes))]);
+    quote(&mut doc, &logged);
+    doc
 }
 
 fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Option<Symptom> {

@@ -1,6 +1,8 @@
 //! A document says what a report contains, and leaves the layout to a renderer:
 //! [`Document::text`] for a terminal or a file, and [`Document::markdown`] for a web page.
 
+use splitbrain_record::page::QUOTE_MARK;
+
 use super::table::Table;
 
 /// A sequence of headings, paragraphs, tables and commands.
@@ -77,6 +79,16 @@ impl Document {
 
     pub(crate) fn table(&mut self, table: Table) {
         self.blocks.push(Block::Table(table));
+    }
+
+    /// Quotes another program's output, such as a log. Each line gets a margin, and Markdown
+    /// fences them all.
+    pub(crate) fn quote(&mut self, output: impl IntoIterator<Item: AsRef<str>>) {
+        let mut lines = Vec::new();
+        for text in output {
+            lines.extend(text.as_ref().lines().map(|line| format!("    {QUOTE_MARK}{line}")));
+        }
+        self.code("text", lines);
     }
 
     /// Adds lines whose spacing must be kept, such as a script or a drawing.

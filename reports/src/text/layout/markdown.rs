@@ -3,6 +3,7 @@
 use splitbrain_record::page;
 
 use super::document::{Block, Document};
+use super::markdown_text::{Place, code_span, delimiter, inline, paragraph};
 
 impl Document {
     /// Renders the final text, which ends with a newline.
@@ -26,22 +27,20 @@ impl Document {
 fn render(block: &Block) -> Option<String> {
     Some(match block {
         Block::Gap => return None,
-        Block::Title(title) => format!("# {}", escaped(title)),
-        Block::Heading { name, caption } => format!("## {}\n\n{}", escaped(name), escaped(caption)),
-        Block::Item { label, text } => labeled(label, &escaped(text)),
-        Block::Command { label, command } => labeled(label, &format!("`{command}`")),
+        Block::Title(title) => format!("# {}", inline(title, Place::Line)),
+        Block::Heading { name, caption } => {
+            format!("## {}\n\n{}", inline(name, Place::Line), paragraph(caption))
+        }
+        Block::Item { label, text } => labeled(label, &paragraph(text)),
+        Block::Command { label, command } => labeled(label, &code_span(command, Place::Line)),
         Block::Fields(fields) => {
             let rows = fields.iter().map(|(label, text)| vec![label.to_string(), text.clone()]);
             table(&["", ""], &rows.collect::<Vec<_>>())
         }
         Block::Table(own) => table(&own.header, &own.rows),
         Block::Code { language, lines } => {
-            // A fence is closed only by as many backticks as opened it.
             let code = lines.join("\n");
-            let mut fence = "```".to_string();
-            while code.contains(&fence) {
-                fence.push('`');
-            }
+            let fence = delimiter(&code, 3);
             format!("{fence}{language}\n{code}\n{fence}")
         }
     })
@@ -52,8 +51,8 @@ fn labeled(label: &str, text: &str) -> String {
     match label.trim() {
         "" => text.to_string(),
         marker if is_list_marker(marker) => format!("{marker} {text}"),
-        name if label.starts_with(' ') => format!("- **{}** {text}", escaped(name)),
-        name => format!("**{}** {text}", escaped(name)),
+        name if label.starts_with(' ') => format!("- **{}** {text}", inline(name, Place::Line)),
+        name => format!("**{}** {text}", inline(name, Place::Line)),
     }
 }
 
@@ -64,20 +63,10 @@ fn is_list_marker(word: &str) -> bool {
 fn table(header: &[&str], rows: &[Vec<String>]) -> String {
     let mut text = format!("| {} |\n|{}\n", header.join(" | "), "---|".repeat(header.len()));
     for row in rows {
-        let cells: Vec<String> = row.iter().map(|cell| escaped(cell).replace('|', "\\|")).collect();
+        let cells: Vec<String> = row.iter().map(|cell| inline(cell, Place::Cell)).collect();
         text += &format!("| {} |\n", cells.join(" | "));
     }
     text
-}
-
-/// Puts prose on one line, and keeps it from being read as emphasis or HTML. Code spans stay.
-fn escaped(text: &str) -> String {
-    let mut parts: Vec<String> =
-        text.replace(['\n', '\r'], " ").split('`').map(Into::into).collect();
-    for prose in parts.iter_mut().step_by(2) {
-        *prose = prose.replace('*', "\\*").replace('<', "\\<");
-    }
-    parts.join("`")
 }
 
 #[cfg(test)]
@@ -94,7 +83,7 @@ mod tests {
         doc.table(Table::new(&["one", "two"], vec![vec!["a|b\nc".into(), "d".into()]]));
         doc.code("text", vec!["```".into()]);
 
-        let expected = "## Steps\n\n1. list s/\\* with `a*`\n2. \\<b> # stop\n\n\
+        let expected = "## Steps\n\n1. list s/\\* with `a*`\n2. \\<b> \\# stop\n\n\
                         | one | two |\n|---|---|\n| a\\|b c | d |\n\n````text\n```\n````\n";
         assert_eq!(doc.markdown(), expected);
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod document;
 mod markdown;
+pub(crate) mod markdown_text;
 pub(crate) mod table;
 mod terminal;
 pub(crate) mod theme;

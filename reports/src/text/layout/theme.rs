@@ -75,8 +75,8 @@ pub(crate) fn fault(id: FaultId) -> char {
 /// with a newline.
 pub(crate) fn finish(lines: &[String], style: &Style) -> String {
     let mut text = String::new();
-    for line in lines.iter().flat_map(|line| line.split('\n')).flat_map(page::fit) {
-        let line = page::without_controls(&line);
+    let printable = lines.iter().flat_map(|line| line.split('\n')).map(page::without_controls);
+    for line in printable.flat_map(|line| page::fit(&line)) {
         let line = match style.charset {
             Charset::Unicode => line.trim_end().to_string(),
             Charset::Ascii => line.trim_end().chars().map(ascii).collect(),

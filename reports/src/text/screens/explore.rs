@@ -189,7 +189,7 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
     causes::known_entries(&mut doc, report.findings.iter().filter_map(|found| found.entry.clone()));
 
     doc.gap();
-    doc.command("Details:  ", &format!("{}/report.txt", report.directory));
+    doc.command("Details:  ", &format!("{}/report.txt", words::quoted(&report.directory)));
     if let Some(command) = &report.command {
         doc.command(
             "Continue: ",

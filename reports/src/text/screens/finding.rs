@@ -210,7 +210,10 @@ pub(crate) fn headline(doc: &mut Document, finding: &Finding) {
     if let Some([only]) = image.map(|found| &found.image.damage[..]) {
         doc.item("       ", only);
     }
-    doc.command("       ", &format!("{}/{}", finding.directory, finding.bug_report));
+    doc.command(
+        "       ",
+        &words::quoted(&format!("{}/{}", finding.directory, finding.bug_report)),
+    );
 }
 
 /// Adds a finding for a report.
@@ -226,7 +229,10 @@ pub(crate) fn section(doc: &mut Document, finding: &Finding) {
     let times = if finding.image.is_some() { "" } else { " -n 20" };
     doc.command("  details       ", &format!("splitbrain report {path}"));
     doc.command("  repeat        ", &format!("splitbrain replay {path}{times}"));
-    doc.command("  bug report    ", &format!("{}/{}", finding.directory, finding.bug_report));
+    doc.command(
+        "  bug report    ",
+        &words::quoted(&format!("{}/{}", finding.directory, finding.bug_report)),
+    );
 }
 
 /// Adds the labeled facts below a finding's title.

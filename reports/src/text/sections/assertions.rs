@@ -48,6 +48,6 @@ fn assertion(doc: &mut Document, run: &RunRecord, incident: &Incident) {
 fn output(doc: &mut Document, file: &str, lines: &[String]) {
     if !lines.is_empty() {
         doc.heading("OUTPUT", &format!("the end of {file}"));
-        doc.code("text", lines.iter().map(|line| format!("  | {line}")).collect());
+        doc.quote(lines);
     }
 }

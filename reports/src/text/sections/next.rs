@@ -43,6 +43,7 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord, run: &RunRecord) 
     }
     // Not every anomaly has a minimal history.
     if let Some(file) = run.recheck.as_ref().and_then(|recheck| recheck.file.as_ref()) {
+        let file = words::quoted(file);
         add("  check proof   ", format!("splitbrain check {folder}/{file}"));
     }
 
