@@ -1,7 +1,8 @@
 //! Exports a suite as JUnit XML, with one test case for each run.
 //!
-//! A failed run is a `failure`. An undecided or aborted run is an `error` and never `skipped`,
-//! because CI systems show skipped tests as green.
+//! A failed run is a `failure`. An undecided or aborted run is an `error`, because CI systems show
+//! skipped tests as green. It is only `skipped` if the suite passed all the same, as a search does
+//! if other runs met its goals.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -68,6 +69,11 @@ fn case_status(suite: &SuiteRecord, run: &RunRecord) -> TestCaseStatus {
     let (kind, name) = match run.result {
         RunResult::Pass => return TestCaseStatus::success(),
         RunResult::Fail => (NonSuccessKind::Failure, violated(run)),
+        RunResult::Undecided | RunResult::Environment if words::passed(suite) => {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message(&run.why).set_description(details(suite, run));
+            return status;
+        }
         RunResult::Undecided => (NonSuccessKind::Error, "undecided".to_string()),
         RunResult::Environment => (NonSuccessKind::Error, "environment".to_string()),
         RunResult::HarnessBug => (NonSuccessKind::Error, "harness-bug".to_string()),
@@ -144,11 +150,21 @@ mod tests {
         ]) {
             run.result = result;
         }
+        suite.result = RunResult::HarnessBug;
         let xml = xml(&suite);
         assert!(xml.contains("failures=\"0\" errors=\"3\"") && !xml.contains("<skipped"), "{xml}");
         for kind in ["undecided", "environment", "harness-bug"] {
             assert!(xml.contains(&format!(" type=\"{kind}\">")), "{xml}");
         }
+    }
+
+    #[test]
+    fn a_search_that_passed_has_no_errors() {
+        let (mut search, _) = samples::release_gate();
+        search.runs[0].result = RunResult::Undecided;
+        search.runs[1].result = RunResult::Environment;
+        let xml = xml(&search);
+        assert!(xml.contains("skipped=\"2\" failures=\"0\" errors=\"0\""), "{xml}");
     }
 
     #[test]
