@@ -44,10 +44,10 @@ tests:
     known: { symptoms: "assert:in a node", issue: planted }
 "#;
 
-struct Project(tempfile::TempDir);
+pub(crate) struct Project(tempfile::TempDir);
 
 impl Project {
-    fn new(scripts: &[(&str, &str)]) -> Project {
+    pub(crate) fn new(scripts: &[(&str, &str)]) -> Project {
         let project = Project(tempfile::tempdir().unwrap());
         for (name, body) in scripts {
             fs::write(project.path(name), format!("{PRELUDE}{body}\n")).unwrap();
@@ -56,13 +56,13 @@ impl Project {
         project
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
     /// Runs a suite that has a single test with these keys.
     #[track_caller]
-    fn run(&self, target: &str, keys: &str, code: i32, expected: &[&str]) {
+    pub(crate) fn run(&self, target: &str, keys: &str, code: i32, expected: &[&str]) {
         let suite = formatdoc! {"
             suite: s
             target: {target}
@@ -73,7 +73,7 @@ impl Project {
     }
 
     #[track_caller]
-    fn splitbrain(&self, arguments: &str, code: i32, expected: &[&str]) {
+    pub(crate) fn splitbrain(&self, arguments: &str, code: i32, expected: &[&str]) {
         program::ends(self.0.as_ref(), arguments, code, expected);
     }
 
@@ -114,10 +114,10 @@ fn commands_run_as_their_prefixes_say() {
     project.run(BARE_TARGET, "workload: commands", 0, &["\"rare\" never held", "never ran"]);
 
     let all = project.executions();
-    let [first, load @ .., finally, eventually] = &all[..] else { panic!("{all:?}") };
-    let kinds = [first.kind, finally.kind, eventually.kind];
-    assert_eq!(kinds, [CommandKind::First, CommandKind::Finally, CommandKind::Eventually]);
-    assert!(load.iter().all(|other| first.ended <= other.began && other.ended <= finally.began));
+    let [first, load @ .., last] = &all[..] else { panic!("{all:?}") };
+    assert!(first.kind == CommandKind::First && last.kind.is_final(), "{all:?}");
+    assert!(load.iter().all(|other| other.kind.is_in_load()), "{all:?}");
+    assert!(load.iter().all(|other| first.ended <= other.began && other.ended <= last.began));
 
     let drivers = || load.iter().filter(|execution| execution.kind.is_driver());
     for serial in drivers().filter(|driver| driver.kind == CommandKind::SerialDriver) {

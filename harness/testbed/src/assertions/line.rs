@@ -11,6 +11,10 @@ use splitbrain_results::logs::printable;
 /// How many characters we keep from a message, a location or the details.
 const TEXT_MAX: usize = 600;
 
+/// The Go SDK reports this assertion as false at every start of a program that was built without
+/// cgo. It concerns Antithesis's coverage library, and says nothing about the store.
+const GO_SDK_WITHOUT_CGO: &str = "Go application under test compiled with CGO enabled";
+
 /// What a line tells us.
 #[derive(Debug, PartialEq)]
 pub(super) enum Message {
@@ -92,6 +96,9 @@ pub(super) fn parse(line: &str, reporter: Reporter) -> serde_json::Result<Option
     }
 
     let Some(fields) = line.antithesis_assert else { return Ok(None) };
+    if fields.message == GO_SDK_WITHOUT_CGO {
+        return Ok(None);
+    }
     let Some(state) = fields.state() else { return Ok(None) };
 
     let message = printable(&fields.message, TEXT_MAX);

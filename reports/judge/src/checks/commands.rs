@@ -36,8 +36,9 @@ pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     checks
 }
 
-/// Returns the outcome for a command that never ran, or `None` for a driver or a `first_` command.
-/// The seed picks which of those run, so the report covers them for the suite as a whole.
+/// Returns the outcome for a command that never ran, or `None` if the seed passed it over. It picks
+/// among the drivers, the `first_` commands and the final commands, so the report covers those for
+/// the suite as a whole.
 fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
     let (_, kind) = run.commands.iter().find(|(command, _)| command == name)?;
     if kind.is_driver() || *kind == CommandKind::First || run.load.is_none() {
@@ -60,6 +61,9 @@ fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
             )
         }
         None if run.is_cut_short() => Facts::not_reached(),
+        None if kind.is_final() && run.executions.iter().any(|other| other.kind.is_final()) => {
+            return None;
+        }
         None => Outcome::Unknown(Cause::TooLittleLoad, format!("{name} never ran")),
     })
 }

@@ -37,7 +37,7 @@ pub(crate) fn all(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Vec<String> {
     let never_run = commands::never_run(&runs);
     if !never_run.is_empty() {
         warnings.push(format!(
-            "{} never ran. Raise `duration`, or use --repeat.",
+            "{} never ran. Use --repeat, or raise `duration` for a driver.",
             words::row(&never_run)
         ));
     }

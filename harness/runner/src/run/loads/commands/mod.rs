@@ -2,7 +2,7 @@
 //! template.
 //!
 //! ```text
-//! first_ -> drivers and anytime_ -> first request -> faults -> heal -> drivers end -> finally_ -> eventually_
+//! first_ -> drivers and anytime_ -> first request -> faults -> heal -> drivers end -> finally_ or eventually_
 //! ```
 //!
 //! For example, `first_setup.py` runs once to create a table. We then run

@@ -19,6 +19,9 @@ pub(super) struct Schedule {
     pub(super) first: Option<TestCommand>,
     pub(super) drivers: Drivers,
     pub(super) anytime: Vec<Rotation>,
+    /// The repeated command line in `run`, which runs once more on the healed cluster.
+    last_round: Option<TestCommand>,
+    /// The `finally_` and `eventually_` commands, in a random order.
     pub(super) finals: Vec<TestCommand>,
 }
 
@@ -66,7 +69,23 @@ impl Schedule {
         let first = of(&[First]).choose(&mut random).cloned();
         let anytime =
             of(&[Anytime]).into_iter().map(|check| Rotation::new(vec![check], random.clone()));
-        Schedule { first, drivers, anytime: anytime.collect(), finals: of(&[Finally, Eventually]) }
+        let anytime = anytime.collect();
+
+        let mut finals = of(&[Finally, Eventually]);
+        let last_round = finals.extract_if(.., |command| command.file.is_none()).next();
+        finals.shuffle(&mut random);
+        Schedule { first, drivers, anytime, last_round, finals }
+    }
+
+    /// Returns the commands to run on the healed cluster. A `finally_` command may only run if all
+    /// other commands `have_finished`.
+    ///
+    /// In Antithesis, a final command ends its branch of the test, so it may drain a queue that
+    /// another one expects to be full. We can't branch a cluster, so a run only gets one of them.
+    pub(super) fn after_heal(&self, have_finished: bool) -> impl Iterator<Item = &TestCommand> {
+        let may_run =
+            |command: &&TestCommand| have_finished || command.kind == CommandKind::Eventually;
+        self.last_round.iter().chain(self.finals.iter().find(may_run))
     }
 }
 

@@ -99,7 +99,7 @@ impl Scheduler {
     }
 
     /// Like [`Scheduler::prepare`], but on a crash image. If the recovery is recorded, the drivers
-    /// run briefly. Otherwise, only the `eventually_` commands will.
+    /// run briefly. Otherwise, only an `eventually_` command will.
     pub(super) async fn resume_after_crash(&self, workload: &Workload<'_>) -> anyhow::Result<()> {
         self.adopt(&self.after_crash()?, workload)?;
         if self.is_recorded {
@@ -130,7 +130,15 @@ impl Scheduler {
                 self.executor.environment.invocation(command, 0, Path::new(sandbox::ROOT)),
             )
         };
-        Ok(self.after_crash()?.iter().map(invoke).collect())
+
+        let commands = self.after_crash()?;
+        let schedule = self.draw(&commands);
+        let drivers = commands.iter().filter(|command| !command.kind.is_final());
+        Ok(drivers.chain(schedule.after_heal(true)).map(invoke).collect())
+    }
+
+    fn draw(&self, commands: &[TestCommand]) -> Schedule {
+        Schedule::draw(commands, self.seed.stream("commands"))
     }
 
     fn adopt(
@@ -143,7 +151,7 @@ impl Scheduler {
 
         workload.cluster.forward_ports_to_commands()?;
         self.executor.activity.begin(workload, commands)?;
-        Ok(self.schedule.get_or_init(|| Schedule::draw(commands, self.seed.stream("commands"))))
+        Ok(self.schedule.get_or_init(|| self.draw(commands)))
     }
 
     /// Runs the drivers and the `anytime_` commands between [`Scheduler::begin`] and [`Scheduler::end`], and
@@ -373,16 +381,14 @@ impl Scheduler {
 
     /// Returns the longest time that [`Scheduler::run_finals`] can take.
     pub(super) fn time_for_finals(&self) -> Duration {
-        self.timeout * self.schedule().finals.len() as u32
+        self.timeout * self.schedule().after_heal(true).count() as u32
     }
 
     /// Runs the final commands on the healed cluster, one at a time.
     pub(super) async fn run_finals(&self) -> anyhow::Result<()> {
         let have_all_finished = !self.executor.progress().was_any_cut_off;
-        for command in &self.schedule().finals {
-            if command.kind == CommandKind::Eventually || have_all_finished {
-                self.execute_to_end(command).await?;
-            }
+        for command in self.schedule().after_heal(have_all_finished) {
+            self.execute_to_end(command).await?;
         }
         Ok(())
     }
