@@ -5,9 +5,12 @@
 //! CPUs busy, we raise the limit to five. We lower it when CPU or memory runs short, or when nodes
 //! had to wait for a CPU.
 
+use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use procfs::{Current as _, Meminfo};
+use procfs::process::Process;
+use procfs::{Current as _, Meminfo, ProcessCGroup};
 use splitbrain_record::RunRecord;
 use splitbrain_testbed::linux::{CpuTime, limits};
 
@@ -173,10 +176,27 @@ fn available_memory() -> Option<u64> {
     Meminfo::current().ok()?.mem_available
 }
 
-/// Returns the container's memory limit. In a container, `/proc/meminfo` describes the whole
-/// machine.
+/// Returns the memory limit of our container, systemd unit or batch job. `/proc/meminfo` describes
+/// the whole machine.
 fn memory_limit() -> Option<u64> {
-    std::fs::read_to_string("/sys/fs/cgroup/memory.max").ok()?.trim().parse().ok()
+    let cgroups = Process::myself().ok()?.cgroups().ok()?;
+    cgroups.0.iter().filter_map(|cgroup| limit_of(cgroup, Path::new("/sys/fs/cgroup"))).min()
+}
+
+/// Returns the lowest memory limit among a cgroup and its ancestors. See cgroups(7).
+fn limit_of(cgroup: &ProcessCGroup, mount: &Path) -> Option<u64> {
+    // Version 2 has the hierarchy 0, and version 1 has a hierarchy for each controller.
+    let (root, file) = if cgroup.hierarchy == 0 {
+        (mount.to_path_buf(), "memory.max")
+    } else if cgroup.controllers.iter().any(|controller| controller == "memory") {
+        (mount.join("memory"), "memory.limit_in_bytes")
+    } else {
+        return None;
+    };
+
+    let read = |ancestor: &Path| fs::read_to_string(root.join(ancestor).join(file)).ok();
+    let limits = Path::new(cgroup.pathname.trim_start_matches('/')).ancestors().filter_map(read);
+    limits.filter_map(|limit| limit.trim().parse().ok()).min()
 }
 
 #[cfg(test)]
@@ -200,6 +220,31 @@ mod tests {
         cost.record(0.1, 2);
 
         assert_eq!(next_limit(2, 2, 0.1, &cost), 2);
+    }
+
+    #[test]
+    fn the_memory_limit_may_be_on_any_ancestor_of_our_cgroup() {
+        let mount = tempfile::tempdir().unwrap();
+        for (file, limit) in [
+            ("jobs/memory.max", "9000"),
+            ("jobs/7/memory.max", "2000"),
+            ("jobs/7/step/memory.max", "max"),
+            ("memory/jobs/memory.limit_in_bytes", "3000"),
+        ] {
+            let path = mount.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, format!("{limit}\n")).unwrap();
+        }
+        let limit = |hierarchy, controller: &str| {
+            let controllers = vec![controller.to_string()];
+            let cgroup = ProcessCGroup { hierarchy, controllers, pathname: "/jobs/7/step".into() };
+            limit_of(&cgroup, mount.path())
+        };
+
+        assert_eq!(
+            [limit(0, ""), limit(4, "memory"), limit(5, "cpu")],
+            [Some(2000), Some(3000), None]
+        );
     }
 
     #[test]
