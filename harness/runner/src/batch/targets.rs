@@ -9,7 +9,7 @@ use splitbrain_faults::{AnyFault, Refusal};
 use splitbrain_record::{Diagnostic, Gate, Metric, TargetRecord};
 use splitbrain_results::hash::hash;
 use splitbrain_targets::Target;
-use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::loading::{BUILTIN, TargetSpec};
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::linux::limits;
 
@@ -209,7 +209,7 @@ fn target_record(
         |name: &str| declared.get(name).is_some_and(|entry| entry.default == settings[name]);
 
     Ok(TargetRecord {
-        name: target.name().to_string(),
+        name: recorded_name(target),
         nodes: spec.nodes,
         network: None,
         defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
@@ -219,6 +219,13 @@ fn target_record(
         binary,
         inputs: inputs::hash_target(target.description(), target.program()),
     })
+}
+
+/// Returns a target's name for the results, in which [`BUILTIN`] always means the built-in store.
+fn recorded_name(target: &Target) -> String {
+    let command = target.description().launch.run.as_deref().unwrap_or_default();
+    let is_namesake = target.name() == BUILTIN && !command.contains("{splitbrain} node");
+    if is_namesake { format!("your {BUILTIN}") } else { target.name().to_string() }
 }
 
 /// Returns a program's hash, reading each program only once.
