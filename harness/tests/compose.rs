@@ -17,7 +17,7 @@ fn root() -> &'static Path {
 }
 
 /// A running engine with the image `etcd-example`, and a working directory with the example's files.
-struct Engine {
+pub(crate) struct Engine {
     script: Child,
     /// A process in the engine's namespaces.
     inside: String,
@@ -25,7 +25,7 @@ struct Engine {
 }
 
 impl Engine {
-    fn start() -> Engine {
+    pub(crate) fn start() -> Engine {
         let packages =
             std::env::var_os("SPLITBRAIN_TEST_ENGINE").expect("see scripts/dev/engine.sh");
         let etcd = crate::etcd::program().expect("etcd is installed");
@@ -48,7 +48,7 @@ impl Engine {
         Engine { script, inside, directory }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
@@ -70,7 +70,7 @@ impl Engine {
     }
 
     /// Runs a command that must succeed, and returns its output with single spaces between words.
-    fn output(&self, line: &str) -> String {
+    pub(crate) fn output(&self, line: &str) -> String {
         let output = self.command(line).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.status.success(), "{line}: {}\n{text}", output.status);
@@ -78,7 +78,7 @@ impl Engine {
     }
 
     /// Returns the names of all containers, networks and volumes, except the engine's own.
-    fn objects(&self) -> String {
+    pub(crate) fn objects(&self) -> String {
         self.output(
             "docker ps -a --format '{{.Names}}'; docker network ls -f type=custom --format '{{.Name}}'; \
              docker volume ls -q",

@@ -29,6 +29,7 @@ use tokio::time::timeout;
 
 use super::assertions::{self, Copier};
 use super::engine::Cleanup;
+use super::hooks::{self, Hooks};
 use super::links::Agents;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
 use super::startup::{ProjectPlan, StartedProject, compose_arguments};
@@ -64,8 +65,7 @@ const FOLLOW: &str = r#"
 docker logs --follow --since "$2" "$1" >>"$3/stdout.log" 2>>"$3/stderr.log"
 docker wait "$1" >/dev/null && docker inspect --format '{{.State.ExitCode}} {{.State.FinishedAt}}' "$1""#;
 
-/// Held by the run whose project is up. Two copies of a project could share bind mounts, or ask for
-/// the same subnet.
+/// Held by the run whose project is up. Two copies of a project could ask for the same subnet.
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// A run's containers. Each node's container is named `{cluster}-{node}`.
@@ -84,11 +84,12 @@ pub(crate) struct ComposeHost {
     /// The services that are neither nodes nor dependencies. They die when the switch's agent
     /// exits.
     others: Vec<String>,
+    hooks: BTreeMap<NodeId, Hooks>,
     /// Holds the derived Compose file. Its variables are expanded, so it may contain secrets.
     private: TempDir,
     is_up: OnceCell<()>,
     latest: Mutex<BTreeMap<NodeId, Arc<MainProcess>>>,
-    /// The first error that kept the host from observing a node.
+    /// The first error that kept the host from observing a node, or from restarting it properly.
     lost: Arc<OnceLock<String>>,
     cleanup: Mutex<Option<(Cleanup, tokio::sync::MutexGuard<'static, ()>)>>,
 }
@@ -108,6 +109,11 @@ struct MainProcess {
 }
 
 impl MainProcess {
+    /// Returns whether we have killed the process, or asked it to stop.
+    fn is_ending(&self) -> bool {
+        self.was_killed.load(Ordering::SeqCst) || self.stop.get().is_some()
+    }
+
     /// Reports the exit, unless it is already known.
     fn exited(&self, status: ExitStatus) {
         let is_stop = |(stop, sent): &(StopRequest, Instant)| stop.explains(status, sent.elapsed());
@@ -159,13 +165,14 @@ impl ComposeHost {
         // harness is killed.
         let cleanup = Cleanup::start(&plan.creator, private.path())?;
 
-        let StartedProject { agents, others } = match plan.start(private.path(), &topology).await {
-            Ok(started) => started,
-            Err(error) => {
-                spawn_blocking(|| cleanup.finish()).await?;
-                return Err(error);
-            }
-        };
+        let StartedProject { agents, others, hooks } =
+            match plan.start(private.path(), &topology).await {
+                Ok(started) => started,
+                Err(error) => {
+                    spawn_blocking(|| cleanup.finish()).await?;
+                    return Err(error);
+                }
+            };
 
         let agents = Arc::new(agents);
         Ok(ComposeHost {
@@ -179,6 +186,7 @@ impl ComposeHost {
             on_exit: Arc::new(on_exit),
             agents,
             others,
+            hooks,
             private,
             is_up: OnceCell::new(),
             latest: Mutex::default(),
@@ -265,6 +273,31 @@ impl ComposeHost {
         Ok(finished)
     }
 
+    /// Runs a restarted node's `post_start` hooks. We don't wait for them, because a hook may itself
+    /// wait for a peer that is still down.
+    fn begin_post_start(&self, process: Arc<MainProcess>) {
+        let node = process.node;
+        let post_start = self.hooks[&node].post_start.clone();
+        let container = self.container(node);
+        let commands = self.commands.clone();
+        let agents = self.agents.clone();
+        let lost = self.lost.clone();
+
+        tokio::spawn(async move {
+            let Err(error) = hooks::run(&post_start, &container, &commands, FOREVER).await else {
+                return;
+            };
+
+            // A hook dies with its container, and we report that exit instead.
+            let observe = ComposeCall::Processes(ProcessCall::Observe);
+            let Ok(now) = agents.nodes[&node].call::<NodeProcesses>(observe).await else { return };
+            if now.main.is_some_and(|main| main.pid == process.pid) && !process.is_ending() {
+                lost.set(format!("{node}'s `post_start` hook failed after a restart: {error:#}"))
+                    .ok();
+            }
+        });
+    }
+
     async fn kill(&self, process: &MainProcess) -> anyhow::Result<()> {
         process.was_killed.store(true, Ordering::SeqCst);
         // The predicate never holds for a live process, so this continues until all are gone.
@@ -278,14 +311,26 @@ impl ComposeHost {
         Ok(())
     }
 
-    /// Sends the stop signal to the main process, and waits a bounded time for its exit.
+    /// Runs the `pre_stop` hooks, sends the stop signal to the main process, and waits a bounded
+    /// time for its exit.
     async fn terminate(&self, process: &MainProcess) -> anyhow::Result<()> {
         let description = self.target.description();
         let within = description.timeouts().stop;
         let signal = self.stop_signal(process.node).await?;
-        let request = StopRequest { signal, exits: description.launch.exits.clone(), within };
+        let pre_stop = &self.hooks[&process.node].pre_stop;
 
+        // A hook may shut the node down itself, so the request begins with the first hook.
+        let exits = description.launch.exits.clone();
+        let request = StopRequest { signal, exits, within: within * (1 + pre_stop.len() as u32) };
         process.stop.set((request, Instant::now())).ok();
+
+        // A hook that hands over the leadership can fail because of another fault.
+        let container = self.container(process.node);
+        if let Err(error) = hooks::run(pre_stop, &container, &self.commands, within).await {
+            let note = format!("{}'s `pre_stop` hook failed: {error:#}", process.node);
+            self.events.emit(Event::Note(note));
+        }
+
         self.call(process.node, ProcessCall::SignalMain(signal)).await?;
         self.await_exit(process, within).await;
         Ok(())
@@ -426,7 +471,10 @@ impl Host for ComposeHost {
 
         (self.on_start)(node, pid);
         self.events.emit(Event::Process { node, pid, change: ProcessChange::Started });
-        self.latest.lock().insert(node, process.clone());
+        let is_restart = self.latest.lock().insert(node, process.clone()).is_some();
+        if is_restart {
+            self.begin_post_start(process.clone());
+        }
         self.follow(process, &output_since);
         Ok(())
     }

@@ -15,11 +15,14 @@
 mod addresses;
 pub mod agent;
 mod assertions;
+mod copies;
 mod engine;
 pub mod guess;
+mod hooks;
 mod host;
 mod links;
 mod message;
+mod mounts;
 pub mod project;
 mod startup;
 mod wiring;

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
@@ -30,6 +31,10 @@ const NETWORK_KEYS: [&str; 8] = [
     "extra_hosts",
     "mac_address",
 ];
+
+/// The files that Compose looks for if none is named, in its order of preference.
+const DEFAULT_FILES: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 
 /// Stands in for a node name in the agent that runs the switch. Services that faults never hit run
 /// in this agent's PID namespace.
@@ -109,7 +114,16 @@ impl Project {
     /// If Docker Compose is missing or rejects the file.
     pub fn read(file: &str, env: &BTreeMap<String, String>) -> anyhow::Result<Project> {
         let mut command = Command::new("docker");
-        command.args(["compose", "--file", file, "config", "--format", "json"]).envs(env);
+        command.arg("compose");
+
+        // Compose only merges an override file, or follows COMPOSE_FILE, if no file is named.
+        let path = std::path::absolute(file)?;
+        match path.parent().filter(|directory| is_default_file(&path, directory)) {
+            Some(directory) => command.current_dir(directory).env("PWD", directory),
+            None => command.args(["--file", file]),
+        };
+
+        command.args(["config", "--format", "json"]).envs(env);
         let text = engine::output(&mut command, &format!("read {file}"))?;
         Ok(Project(serde_json::from_str(&text).context("`docker compose config` printed no JSON")?))
     }
@@ -362,8 +376,14 @@ impl Project {
     }
 }
 
+/// Returns whether `docker compose up` would choose `file` in this directory.
+fn is_default_file(file: &Path, directory: &Path) -> bool {
+    let mut candidates = DEFAULT_FILES.iter().map(|name| directory.join(name));
+    candidates.find(|candidate| candidate.exists()).is_some_and(|chosen| chosen == file)
+}
+
 /// Gives the run its own networks and volumes. If we kept their names, the run would join or delete
-/// the user's. We keep external volumes, because they may hold files that the nodes need.
+/// the user's. External volumes may hold files that the nodes need, so [`super::mounts`] copies them.
 fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
     for kind in ["networks", "volumes"] {
         for name in keys(&model[kind]) {
@@ -372,11 +392,12 @@ fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
                 continue;
             }
 
-            ensure!(
-                resource["driver_opts"]["device"].is_null(),
-                "the volume `{name}` names a `device`, so a run would write to your data; remove its \
-                 `driver_opts`, or declare it `external` to allow that"
-            );
+            if kind == "volumes" && may_name_storage(resource) {
+                bail!(Diagnostic::new(
+                    format!("the volume `{name}` has `driver_opts` that may lead to your data"),
+                    "remove them, or use a bind mount or an `external` volume, which a run copies",
+                ));
+            }
             let driver = resource["driver"].as_str().unwrap_or("bridge");
             ensure!(
                 kind == "volumes" || driver == "bridge",
@@ -391,6 +412,16 @@ fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns whether a volume's options may point to existing storage, whatever the volume's name. We
+/// don't know what a plugin's options mean.
+fn may_name_storage(volume: &Json) -> bool {
+    let options = &volume["driver_opts"];
+    match volume["driver"].as_str() {
+        None | Some("local") => !options["device"].is_null() && options["type"] != "tmpfs",
+        Some(_) => !keys(options).is_empty(),
+    }
 }
 
 fn add_agent(model: &mut Json, node: &str, container: String, agent: Json) -> AgentService {
@@ -436,15 +467,15 @@ fn hand_over_network(service: &mut Json, agent: &mut Json, container: &str) {
     service["logging"] = json!({ "driver": "json-file" });
 }
 
-fn keys(map: &Json) -> Vec<String> {
+pub(super) fn keys(map: &Json) -> Vec<String> {
     map.as_object().into_iter().flat_map(Map::keys).cloned().collect()
 }
 
-fn items(list: &Json) -> impl Iterator<Item = &Json> {
+pub(super) fn items(list: &Json) -> impl Iterator<Item = &Json> {
     list.as_array().into_iter().flatten()
 }
 
-fn remove_key(map: &mut Json, key: &str) -> Option<Json> {
+pub(super) fn remove_key(map: &mut Json, key: &str) -> Option<Json> {
     map.as_object_mut()?.remove(key)
 }
 
@@ -512,7 +543,7 @@ mod tests {
         let volumes = json!({ "data": { "driver_opts": { "o": "bind", "device": "/srv/data" } } });
         let model = json!({ "services": { "kv": { "expose": ["1"] } }, "volumes": volumes });
         let error = derive(model).unwrap_err().to_string();
-        assert!(error.contains("the volume `data` names a `device`"), "{error}");
+        assert!(error.contains("the volume `data` has `driver_opts`"), "{error}");
     }
 
     #[test]

@@ -6,14 +6,16 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use futures_util::future::try_join_all;
+use serde::Deserialize as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::{Target, Topology};
 use tokio::task::spawn_blocking;
 
+use super::hooks::Hooks;
 use super::links::Agents;
 use super::message::ComposeCall;
 use super::project::{AgentService, Derived, Member, Project, RunProject};
-use super::{Connection, engine};
+use super::{Connection, copies, engine, mounts};
 use crate::host::container;
 
 /// The derived Compose file's name.
@@ -36,6 +38,7 @@ pub(super) struct StartedProject {
     pub(super) agents: Agents,
     /// The services that are neither nodes nor dependencies.
     pub(super) others: Vec<String>,
+    pub(super) hooks: BTreeMap<NodeId, Hooks>,
 }
 
 impl ProjectPlan {
@@ -74,8 +77,18 @@ impl ProjectPlan {
         directory: &Path,
         topology: &Topology,
     ) -> anyhow::Result<StartedProject> {
+        let services: Vec<_> = self.members.iter().map(|member| member.service.clone()).collect();
         let derived = spawn_blocking(move || self.derive()).await??;
         std::fs::write(directory.join(DERIVED_FILE), derived.model.to_string())?;
+
+        let mut hooks = BTreeMap::new();
+        for (&node, service) in topology.nodes.keys().zip(&services) {
+            let own = Hooks::deserialize(&derived.model["services"][service]);
+            hooks.insert(
+                node,
+                own.with_context(|| format!("cannot read the hooks of `{service}`"))?,
+            );
+        }
 
         let compose = compose_arguments(directory, topology);
         let started = start_agents(&compose, &derived.agents).await?;
@@ -88,7 +101,7 @@ impl ProjectPlan {
         for agent in agents.nodes.values() {
             agent.call::<()>(ComposeCall::RotateAssertions).await?;
         }
-        Ok(StartedProject { agents, others: derived.others })
+        Ok(StartedProject { agents, others: derived.others, hooks })
     }
 
     /// Reads the user's file, prepares the engine, and returns the run's project. This blocks.
@@ -105,7 +118,15 @@ impl ProjectPlan {
             program: &program.to_string_lossy(),
             members: &self.members,
         };
-        project.derive(&run).with_context(|| format!("cannot use {}", self.file))
+        let unusable = || format!("cannot use {}", self.file);
+        let mut derived = project.derive(&run).with_context(unusable)?;
+
+        let originals = mounts::originals(&derived.model).with_context(unusable)?;
+        for (number, original) in originals.iter().enumerate() {
+            let copy = copies::create(original, number, &run)?;
+            mounts::redirect(&mut derived.model, original, &copy);
+        }
+        Ok(derived)
     }
 }
 
