@@ -93,8 +93,11 @@ fn the_password_in_a_url_is_in_no_result() {
         .env("DATABASE_URL", "postgres://app:tiger%2Flily-7@db/shop")
         .env("CACHE_URL", "redis://:marigold@cache");
     let screen = assert_ends(&mut command, FAIL, &["a node crashed"]);
-    assert!(read(&directory, "only/nodes/n1/stderr.log").contains("redis://:********@cache"));
-    assert!(read(&directory, "summary.json").contains("redis://:***@cache"));
+    assert!(
+        read(&directory, "only/nodes/n1/stderr.log")
+            .contains("redis://:{env.CACHE_URL.password}@cache")
+    );
+    assert!(read(&directory, "summary.json").contains("redis://:{env.CACHE_URL.password}@cache"));
 
     for password in ["tiger/lily-7", "tiger%2Flily-7", "marigold"] {
         assert!(!screen.contains(password), "{screen}");

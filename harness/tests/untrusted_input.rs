@@ -13,7 +13,7 @@ use crate::broken_stores::{PASS, Toy, USAGE};
 use crate::program;
 
 /// Every subcommand, with the command lines that only read. `SUITE` stands for a suite or a target.
-const READING: [(&str, &[&str]); 18] = [
+const READING: [(&str, &[&str]); 19] = [
     ("validate", &["SUITE"]),
     ("plan", &["SUITE", "SUITE --standard"]),
     ("cluster", &["show SUITE"]),
@@ -25,6 +25,7 @@ const READING: [(&str, &[&str]); 18] = [
     ("report", &["", "--verbose", "--format svg", "--format github"]),
     ("logs", &[""]),
     ("merge", &["runs/latest --out merged"]),
+    ("archive", &["runs.tar"]),
     ("prune", &["--keep-last 0 --keep-days 0"]),
     ("run", &[]),
     ("explore", &[]),

@@ -6,6 +6,9 @@
 //! dead. It removes the nodes' data, which only wastes space, and keeps the histories, events and
 //! logs.
 //!
+//! If the harness can't write its summary, it renames the file to `unfinished` instead. That needs no
+//! disk space, tells readers that the summary is out of date, and keeps the sweep away from the data.
+//!
 //! Other users may be able to write to `--out`, so we only remove things if [`is_ours`] holds, and
 //! we never follow links.
 
@@ -13,15 +16,23 @@ use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
 
 use super::directory::{has_nodes, remove_data};
+use super::edited;
 use super::nofollow::{self, Access, Dir};
 
 /// The lock file. It contains the harness's process ID.
 const RUNNING: &str = "running";
+
+/// What the lock file becomes if the summary is out of date.
+const UNFINISHED: &str = "unfinished";
+
+/// The version of [`CLAIM`]. Directories with version 1 were not [sealed](edited::seal).
+const CLAIM_VERSION: u32 = 2;
 
 /// The file that marks a directory as created by Splitbrain.
 pub const CLAIM: &str = ".splitbrain";
@@ -32,8 +43,9 @@ const DEPTH_MAX: usize = 4;
 
 /// The contents of [`CLAIM`]. The inode number distinguishes the original directory from a copy,
 /// such as a CI artifact.
-fn claim_text(dir: &Dir) -> io::Result<String> {
-    Ok(format!("splitbrain results, version 1, inode {}\n", dir.as_file().metadata()?.ino()))
+fn claim_text(dir: &Dir, version: u32) -> io::Result<String> {
+    let inode = dir.as_file().metadata()?.ino();
+    Ok(format!("splitbrain results, version {version}, inode {inode}\n"))
 }
 
 /// Marks a directory that we just created as ours.
@@ -41,21 +53,30 @@ pub fn claim(dir: &Dir) -> io::Result<()> {
     if !is_owned(dir.as_file()) && !dir.list()?.is_empty() {
         return Err(io::Error::other("another user replaced the new directory"));
     }
-    dir.write(CLAIM, claim_text(dir)?.as_bytes())
+    dir.write(CLAIM, claim_text(dir, CLAIM_VERSION)?.as_bytes())
 }
 
 /// Whether the current user owns a file or directory.
-pub(crate) fn is_owned(file: &File) -> bool {
+fn is_owned(file: &File) -> bool {
     file.metadata().is_ok_and(|metadata| metadata.uid() == geteuid().as_raw())
 }
 
 /// Whether Splitbrain created this exact directory (not a copy), running as the current user.
 pub fn is_ours(dir: &Dir) -> bool {
+    (1..=CLAIM_VERSION).any(|version| has_claim(dir, version))
+}
+
+/// Whether the harness that wrote this directory has sealed it, unless the user had edited it before.
+pub(crate) fn expects_seal(dir: &Dir) -> bool {
+    has_claim(dir, CLAIM_VERSION) && dir.file(RUNNING, Access::Read).is_err()
+}
+
+fn has_claim(dir: &Dir, version: u32) -> bool {
     let Ok(claim) = dir.file(CLAIM, Access::Read) else { return false };
     if !is_owned(dir.as_file()) || !is_owned(&claim) {
         return false;
     }
-    claim_text(dir).is_ok_and(|wanted| read_prefix(&claim) == Some(wanted))
+    claim_text(dir, version).is_ok_and(|wanted| read_prefix(&claim) == Some(wanted))
 }
 
 /// Reads only the first 256 bytes, because someone else's file with the same name could be huge.
@@ -67,13 +88,31 @@ fn read_prefix(file: &File) -> Option<String> {
 #[derive(Debug)]
 pub struct InUseGuard {
     dir: Dir,
-    _lock: Flock<File>,
+    /// `None` if the file system has no locks. The directory is then never swept.
+    _lock: Option<Flock<File>>,
+    /// Whether the user had changed the directory before we resumed it.
+    was_edited: bool,
+    is_summary_stale: AtomicBool,
 }
 
 impl InUseGuard {
-    /// Marks `dir`. Returns `None` if the file system has no locks; the directory is then never
-    /// swept.
-    pub fn mark(dir: Dir) -> io::Result<Option<InUseGuard>> {
+    /// Marks a directory that we have just claimed.
+    pub fn mark(dir: Dir) -> io::Result<InUseGuard> {
+        InUseGuard::lock(dir, false)
+    }
+
+    /// Marks the directory of an earlier command.
+    pub fn resume(dir: Dir) -> io::Result<InUseGuard> {
+        let was_edited = edited::is_edited(&dir);
+        InUseGuard::lock(dir, was_edited)
+    }
+
+    /// Notes whether the latest attempt to write the summary has failed.
+    pub(crate) fn set_summary_stale(&self, is_stale: bool) {
+        self.is_summary_stale.store(is_stale, Ordering::Relaxed);
+    }
+
+    fn lock(dir: Dir, was_edited: bool) -> io::Result<InUseGuard> {
         let mut lock = None;
         // Lock the file before giving it its name, so that a sweep never finds it unlocked.
         let marked = dir.replace(Path::new(RUNNING), |mut file| {
@@ -85,7 +124,7 @@ impl InUseGuard {
 
         match marked {
             Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error),
-            _ => Ok(lock.map(|lock| InUseGuard { dir, _lock: lock })),
+            _ => Ok(InUseGuard { dir, _lock: lock, was_edited, is_summary_stale: false.into() }),
         }
     }
 }
@@ -93,11 +132,24 @@ impl InUseGuard {
 impl Drop for InUseGuard {
     fn drop(&mut self) {
         // The lock is still held. If the removal fails, a later sweep removes the nodes' data.
-        self.dir.remove(RUNNING).ok();
+        if *self.is_summary_stale.get_mut() {
+            mark_unfinished(&self.dir).ok();
+        } else {
+            self.dir.remove(UNFINISHED).ok();
+            self.dir.remove(RUNNING).ok();
+        }
+
+        if !self.was_edited {
+            edited::seal(&self.dir).ok();
+        }
     }
 }
 
-/// The harness that is writing to a directory, or was until it got killed.
+fn mark_unfinished(dir: &Dir) -> io::Result<()> {
+    std::fs::rename(dir.entry(RUNNING)?.path(), dir.entry(UNFINISHED)?.path())
+}
+
+/// The harness that is writing to a directory, or that ended without writing its last summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
     /// The harness's process ID, if the lock file contains one.
@@ -108,7 +160,8 @@ pub struct Writer {
 
 /// Returns the harness that is writing to `folder`, or `None` if it exited normally.
 pub fn writer(folder: &Path) -> Option<Writer> {
-    let file = nofollow::open(&folder.join(RUNNING), Access::Read).ok()?;
+    let open = |name| nofollow::open(&folder.join(name), Access::Read).ok();
+    let file = open(RUNNING).or_else(|| open(UNFINISHED))?;
     let process = read_prefix(&file)?.split_whitespace().find_map(|word| word.parse().ok());
     // We only hold this shared lock for an instant, so it won't block a harness.
     let lock = Flock::lock(file, FlockArg::LockSharedNonblock);
@@ -130,8 +183,12 @@ pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
             continue;
         }
 
+        let was_edited = edited::is_edited(&dir);
         remove_data_of_runs(&dir, DEPTH_MAX)?;
         dir.remove(RUNNING)?;
+        if !was_edited {
+            edited::seal(&dir)?;
+        }
         swept.push(out.join(name));
     }
 
@@ -220,9 +277,7 @@ mod tests {
     fn writer_reports_the_process_and_whether_it_is_alive() {
         let out = tempfile::tempdir().unwrap();
         assert_eq!(writer(out.path()), None);
-        let mark = InUseGuard::mark(Dir::open(out.path()).unwrap())
-            .unwrap()
-            .expect("locks on this file system");
+        let mark = InUseGuard::mark(Dir::open(out.path()).unwrap()).unwrap();
         let process = Some(std::process::id());
         assert_eq!(writer(out.path()), Some(Writer { process, alive: true }));
         drop(mark);
@@ -232,12 +287,23 @@ mod tests {
     }
 
     #[test]
+    fn results_with_a_stale_summary_stay_unfinished_and_keep_their_data() {
+        let out = tempfile::tempdir().unwrap();
+        let (folder, data) = suite(out.path(), "full");
+        InUseGuard::mark(Dir::open(&folder).unwrap()).unwrap().set_summary_stale(true);
+
+        assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
+        assert!(data.exists() && writer(&folder).is_some_and(|writer| !writer.alive));
+
+        drop(InUseGuard::resume(Dir::open(&folder).unwrap()).unwrap());
+        assert_eq!(writer(&folder), None);
+    }
+
+    #[test]
     fn sweep_skips_running_and_finished_suites() {
         let out = tempfile::tempdir().unwrap();
         let (in_use, data) = suite(out.path(), "in-use");
-        let mark = InUseGuard::mark(Dir::open(&in_use).unwrap())
-            .unwrap()
-            .expect("locks on this file system");
+        let mark = InUseGuard::mark(Dir::open(&in_use).unwrap()).unwrap();
         let (_, kept) = suite(out.path(), "finished");
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
         assert!(data.exists() && kept.exists());

@@ -5,8 +5,10 @@
 //!   report.txt  summary.json
 //!   .splitbrain                                shows that Splitbrain created this directory
 //!   running                                    exists while a harness is writing here
+//!   unfinished                                 replaces it if the summary could not be written
 //!   leader-killed/
 //!     plan.yaml  history.jsonl  events.jsonl  log-index.txt
+//!     withheld.json                              the files that may hold a secret
 //!     counterexample.txt  minimal.jsonl  timeline.svg   on a failure
 //!     alongside-watch/                           an additional workload's history and events
 //!     commands/00001-first_setup.py/  scratch/   files from the user's own workload
@@ -31,30 +33,35 @@ use std::{fs, io};
 use anyhow::Context as _;
 use chrono::NaiveDateTime;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{Execution, RunRecord};
+use splitbrain_record::RunRecord;
 
 use super::abandoned::{self, InUseGuard};
-use super::logs::LOGS;
+use super::logs::{self, LOGS};
 use super::nofollow::{self, Dir};
 use super::sparse::{self, shrink};
 use super::{compressed, latest, private, secret};
 
-const NODES: &str = "nodes";
+pub(crate) const NODES: &str = "nodes";
 /// The subdirectory for the assertion files in a node's directory.
 pub const ASSERTIONS: &str = "assertions";
 
-const DATA: &str = "data";
-const SCRATCH: &str = "scratch";
-const IMAGE: &str = "image";
-const RECORDING: &str = "recording";
+pub(crate) const DATA: &str = "data";
+pub(crate) const SCRATCH: &str = "scratch";
+pub(crate) const IMAGE: &str = "image";
+pub(crate) const RECORDING: &str = "recording";
 /// A data snapshot, taken when a run is stopped early.
 const FROZEN: &str = "frozen";
 /// The control and counter files for a node's file layer.
-const DISK: &str = "disk";
+pub(crate) const DISK: &str = "disk";
 
 /// Writes a whole file without following a link. The error names the path.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
     nofollow::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Writes a whole report or record, with its secrets [masked](secret::masked_record).
+pub fn write_masked(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
+    write(path, secret::masked_record(&String::from_utf8_lossy(contents.as_ref())))
 }
 
 /// Parses a suite directory's name to get its creation time, in local time.
@@ -100,7 +107,7 @@ pub struct SuiteDirectory {
     path: PathBuf,
     location: Location,
     /// Set if this process writes to the directory.
-    _in_use: Option<Arc<InUseGuard>>,
+    pub(crate) in_use: Option<Arc<InUseGuard>>,
 }
 
 impl SuiteDirectory {
@@ -126,13 +133,13 @@ impl SuiteDirectory {
         let directory = SuiteDirectory::at(out).inner(&name);
         let dir = directory.location.open()?;
         abandoned::claim(&dir)?;
-        Ok(SuiteDirectory { _in_use: InUseGuard::mark(dir)?.map(Arc::new), ..directory })
+        Ok(SuiteDirectory { in_use: Some(Arc::new(InUseGuard::mark(dir)?)), ..directory })
     }
 
     /// Opens an earlier search's directory, so that we can continue the search.
     pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
-        let in_use = InUseGuard::mark(Dir::trusted(path)?)?.map(Arc::new);
-        Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
+        let in_use = Some(Arc::new(InUseGuard::resume(Dir::trusted(path)?)?));
+        Ok(SuiteDirectory { in_use, ..SuiteDirectory::at(path) })
     }
 
     /// Points the `latest` link in the parent directory at this directory.
@@ -188,13 +195,13 @@ impl SuiteDirectory {
     /// Treats `path` as a suite directory without checking it.
     pub fn at(path: &Path) -> SuiteDirectory {
         let location = Location::trusted(path);
-        SuiteDirectory { path: path.to_path_buf(), location, _in_use: None }
+        SuiteDirectory { path: path.to_path_buf(), location, in_use: None }
     }
 
     /// Returns a subdirectory for holding runs. It need not exist.
     pub fn inner(&self, name: &str) -> SuiteDirectory {
         let location = self.location.join(name);
-        SuiteDirectory { path: self.path.join(name), location, _in_use: None }
+        SuiteDirectory { path: self.path.join(name), location, in_use: None }
     }
 
     /// Removes a directory that [`SuiteDirectory::inner`] returned, without following a link.
@@ -311,16 +318,9 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Overwrites secrets in the logs, the configuration files and the commands' files. The nodes'
-    /// data stays as it is.
-    pub fn erase_secrets(&self) -> io::Result<()> {
-        secret::erase(self.path(), |file| is_output(file) && !is_data(file))
-    }
-
-    /// Returns a data file that contains a secret, and that secret's variable name.
-    pub fn secret_in_data(&self) -> Option<(PathBuf, String)> {
-        let (file, variable) = secret::first_in_files(self.path(), is_data)?;
-        Some((self.path.join(file), variable))
+    /// Opens this directory, without following links.
+    pub(crate) fn open_dir(&self) -> io::Result<Dir> {
+        self.location.open()
     }
 
     /// The resolved plan, written as a suite with a single test.
@@ -436,10 +436,17 @@ impl RunDirectory {
         remove_sockets(&self.location.open()?)
     }
 
-    /// Trims very long logs, keeping only the end.
-    pub fn trim_logs(&self) -> io::Result<()> {
-        let nodes = self.location.join(NODES).open()?;
-        nodes.subdirectories()?.iter().try_for_each(|node| super::logs::trim(&nodes.dir(node)?))
+    /// Trims the finished logs to their last `kept` bytes, and removes what their cap has dropped.
+    pub fn trim_logs(&self, kept: u64) -> io::Result<()> {
+        let run = self.location.open()?;
+        logs::trim(&run, "driver.log", kept)?;
+
+        let nodes = run.dir(NODES)?;
+        for node in nodes.subdirectories()? {
+            let node = nodes.dir(node)?;
+            LOGS.iter().try_for_each(|log| logs::trim(&node, log, kept))?;
+        }
+        Ok(())
     }
 
     /// Keeps the nodes' data but frees its preallocated space, and removes copies of programs.
@@ -459,33 +466,6 @@ fn remove_sockets(dir: &Dir) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Returns whether the store, the user's commands or the driver wrote this file. Its path is
-/// relative to the run directory.
-fn is_output(file: &Path) -> bool {
-    let directories = [NODES, Execution::PARENT, SCRATCH, IMAGE, "services"];
-    let logs = ["after.log", "tasks.log", "driver.log"];
-    directories.iter().chain(&logs).any(|name| file.starts_with(name))
-}
-
-/// Returns whether a file only records what a process was told or printed, so that nothing starts from it.
-pub(crate) fn is_log(file: &Path) -> bool {
-    let is_named_so =
-        file.extension().is_some_and(|end| end == "log") || file.ends_with("command.txt");
-    is_named_so && !is_data(file) && !file.starts_with(SCRATCH)
-}
-
-/// Returns whether a file may hold a node's data. That includes the nodes in a crash image or a
-/// service, and the copies that a target keeps in its own directories.
-fn is_data(file: &Path) -> bool {
-    let in_node = file.iter().skip_while(|name| *name != NODES).skip(2);
-    match in_node.collect::<Vec<_>>()[..] {
-        _ if file.starts_with(Execution::PARENT) || file.starts_with(SCRATCH) => false,
-        [] => file.starts_with(RECORDING),
-        [name] => name == DATA,
-        [directory, ..] => directory != ASSERTIONS && directory != DISK,
-    }
 }
 
 /// Whether this is a run directory with nodes in it.
@@ -513,29 +493,6 @@ fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_secret_is_erased_from_logs_but_only_reported_in_data() {
-        const SECRET: &str = "snapdragon-41";
-        secret::remember("SHARD_KEY", SECRET);
-        let masked = ["nodes/n1/stderr.log", "nodes/n1/assertions/1/a.jsonl", "scratch/orders"];
-        let data =
-            ["nodes/n1/data/wal", "image/nodes/n2/data/a/b", "services/db/nodes/n1/copy/wal"];
-
-        let folder = tempfile::tempdir().unwrap();
-        let run = RunDirectory::at(folder.path());
-        for file in masked.iter().chain(&data).map(|file| folder.path().join(file)) {
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::write(file, SECRET).unwrap();
-        }
-        run.erase_secrets().unwrap();
-
-        let has_secret =
-            |file: &str| fs::read(folder.path().join(file)).unwrap() == SECRET.as_bytes();
-        assert_eq!(masked.map(has_secret), [false; 3]);
-        assert_eq!(data.map(has_secret), [true; 3]);
-        assert_eq!(run.secret_in_data().unwrap().1, "SHARD_KEY");
-    }
 
     #[test]
     fn remove_data_covers_spare_nodes_and_keeps_logs() {

@@ -5,17 +5,21 @@
 //! and a directory per node such as `nodes/n1/`.
 //!
 //! Stores write into these directories too, so we never follow symbolic links in them
-//! ([`nofollow`]), and we erase secrets before keeping them ([`secret`]). Start with [`directory`],
+//! ([`nofollow`]), and we mask secrets before we write them ([`secret`]). Start with [`directory`],
 //! which describes the layout.
 
 pub mod abandoned;
+pub mod archive;
 pub mod compressed;
 pub mod directory;
+mod edited;
 pub mod hash;
 pub mod input;
 pub mod latest;
+pub mod log_cap;
 pub mod log_index;
 pub mod logs;
+mod origin;
 pub mod plan;
 pub mod private;
 pub mod secret;
@@ -24,7 +28,9 @@ pub mod sparse;
 pub mod stored;
 pub mod summary;
 pub mod temporary;
+mod tree;
 pub mod url_password;
+pub mod withheld;
 pub mod write_behind;
 
 pub use splitbrain_disk::nofollow;

@@ -21,6 +21,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use splitbrain_disk::is_zeros;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 
@@ -97,7 +98,7 @@ impl Drop for Indexer {
 }
 
 /// Calls `visit` with each line that `nodes` logged during `period`, in time order and without the
-/// newline. Uses constant memory, and doesn't read the logs outside the period.
+/// newline. Uses constant memory.
 ///
 /// # Errors
 ///
@@ -135,7 +136,10 @@ pub fn merge(
         }
 
         while reader.position < length && reader.read_line(&mut line)? {
-            visit(at, node, line.trim_ascii_end())?;
+            // After a killed run, a log still has the holes from its cap.
+            if !is_zeros(&line) {
+                visit(at, node, line.trim_ascii_end())?;
+            }
         }
     }
     Ok(())
@@ -165,11 +169,8 @@ impl LogReader {
 
     /// Skips all lines that start before the offset `length`.
     fn skip_to(&mut self, length: u64) -> io::Result<()> {
-        if self.position < length {
-            self.file.seek_relative((length - 1 - self.position) as i64)?;
-            self.position = length - 1;
-            self.read_line(&mut Vec::new())?;
-        }
+        let mut line = Vec::new();
+        while self.position < length && self.read_line(&mut line)? {}
         Ok(())
     }
 
@@ -177,6 +178,7 @@ impl LogReader {
     fn read_line(&mut self, line: &mut Vec<u8>) -> io::Result<bool> {
         line.clear();
         self.position += (&mut self.file).take(LINE_MAX).read_until(b'\n', line)? as u64;
+        self.position = logs::offset_after_gap(line).unwrap_or(self.position);
         Ok(!line.is_empty())
     }
 }
@@ -184,9 +186,31 @@ impl LogReader {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::os::unix::fs::FileExt as _;
 
     use super::*;
     use crate::directory::SuiteDirectory;
+
+    #[test]
+    fn lines_after_a_gap_keep_their_times() {
+        let suite = tempfile::tempdir().unwrap();
+        let run = SuiteDirectory::at(suite.path()).run("run");
+        run.create(1).unwrap();
+        let log = File::create(run.node(NodeId(1)).join(LOGS[0])).unwrap();
+        log.write_all_at(b"one\n", 0).unwrap();
+        log.write_all_at(b"two\nend\n", 1 << 20).unwrap();
+        run.trim_logs(u64::MAX).unwrap();
+        let index = "log-index 1\n1 n1 stdout.log 1048580\n2 n1 stdout.log 1048584\n";
+        fs::write(run.log_index(), index).unwrap();
+
+        let mut lines = Vec::new();
+        merge(&run, &[NodeId(1)], Micros(2)..=Micros(2), |_, _, line| {
+            lines.push(line.to_vec());
+            Ok(())
+        })
+        .unwrap();
+        assert_eq!(lines, [b"end"]);
+    }
 
     #[test]
     fn lines_keep_their_times_if_they_arrive_in_pieces_or_the_log_is_trimmed() {

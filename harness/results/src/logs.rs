@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{SeekFrom as Region, seek};
+use rustix::io::Errno;
 
 use super::nofollow::{self, Access, Dir};
 
@@ -14,11 +15,15 @@ pub const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 /// The maximum number of bytes to read at a time. Longer lines are split.
 pub const CHUNK: u64 = 4 << 20;
 
-/// How many trailing bytes of each log we keep when a run passes.
-const KEPT: u64 = 16 << 20;
+/// How many trailing bytes of a log we keep.
+pub const KEPT: u64 = 16 << 20;
 
 /// The prefix that marks a trimmed log's first line. It's followed by the number of bytes removed.
 const TRIMMED: &str = "[splitbrain removed the first ";
+
+/// The prefix of the line that replaces a later part of a log. It's followed by the offset at which the
+/// original log continues.
+const GAP: &str = "[splitbrain removed a part of this log, up to byte ";
 
 /// Returns `None` for a node that was never started, and so has no log.
 fn open_at(log: &Path, offset: u64) -> Option<File> {
@@ -64,27 +69,38 @@ pub fn printable(text: &str, characters_max: usize) -> String {
     masked.chars().take(characters_max).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// Trims each log in a stopped node's directory to its last [`KEPT`] bytes.
-pub(super) fn trim(node: &Dir) -> io::Result<()> {
-    LOGS.iter().try_for_each(|log| trim_to(node, log, KEPT))
-}
-
-/// Trims a finished log in `directory` to its last `kept` bytes.
+/// Trims a finished log in `directory` to its last `kept` bytes, and replaces each hole that its
+/// [cap](crate::log_cap) has left with a line that says so.
 pub fn trim_file(directory: &Path, log: &str, kept: u64) -> io::Result<()> {
-    trim_to(&Dir::open(directory)?, log, kept)
+    trim(&Dir::open(directory)?, log, kept)
 }
 
-fn trim_to(directory: &Dir, log: &str, kept: u64) -> io::Result<()> {
+/// Like [`trim_file`], for a directory that's already open.
+pub(super) fn trim(directory: &Dir, log: &str, kept: u64) -> io::Result<()> {
     let Ok(mut file) = directory.file(log, Access::Read) else { return Ok(()) };
-    let excess = file.metadata()?.len().saturating_sub(kept);
-    if excess == 0 {
+    let length = file.metadata()?.len();
+    let mut offset = length.saturating_sub(kept);
+    if length == 0 || (offset == 0 && seek(&file, Region::Hole(0))? == length) {
         return Ok(());
     }
 
-    file.seek(SeekFrom::Start(excess))?;
     directory.replace(Path::new(log), |mut trimmed| {
-        writeln!(trimmed, "{TRIMMED}{excess} bytes of this log]")?;
-        io::copy(&mut file, &mut trimmed).map(drop)
+        let mut is_first = true;
+        loop {
+            let start = match seek(&file, Region::Data(offset)) {
+                Err(Errno::NXIO) => return Ok(()),
+                start => start?,
+            };
+            if !std::mem::take(&mut is_first) {
+                writeln!(trimmed, "\n{GAP}{start}]")?;
+            } else if start > 0 {
+                writeln!(trimmed, "{TRIMMED}{start} bytes of this log]")?;
+            }
+
+            offset = seek(&file, Region::Hole(start))?;
+            file.seek(SeekFrom::Start(start))?;
+            io::copy(&mut (&file).take(offset - start), &mut trimmed)?;
+        }
     })
 }
 
@@ -93,14 +109,10 @@ pub(super) fn trimmed_bytes(start: &[u8]) -> Option<u64> {
     String::from_utf8_lossy(start).strip_prefix(TRIMMED)?.split(' ').next()?.parse().ok()
 }
 
-/// Frees disk space in a log that's still being written, keeping only the last `kept` bytes.
-pub fn free_start(log: &Path, kept: u64) -> io::Result<()> {
-    let excess = log.metadata()?.len().saturating_sub(kept);
-    if excess > 0 {
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        fallocate(nofollow::open(log, Access::Update)?, flags, 0, excess)?;
-    }
-    Ok(())
+/// If `line` replaces a later part of a log, returns the next line's offset in the original log.
+pub(super) fn offset_after_gap(line: &[u8]) -> Option<u64> {
+    let number = line.strip_prefix(GAP.as_bytes())?.strip_suffix(b"]\n")?;
+    str::from_utf8(number).ok()?.parse().ok()
 }
 
 #[cfg(test)]
@@ -120,7 +132,7 @@ mod tests {
         assert_eq!(next_chunk(&log, KEPT + CHUNK), b"end\n");
         assert_eq!(next_chunk(&log, KEPT + CHUNK + 4), b"");
 
-        trim(&Dir::trusted(node.path()).unwrap()).unwrap();
+        trim_file(node.path(), LOGS[0], KEPT).unwrap();
         assert!(log.metadata().unwrap().len() < KEPT + 100);
         assert_eq!(lines(&log, 0).last().unwrap(), "FATAL");
     }

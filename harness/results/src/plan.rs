@@ -1,11 +1,48 @@
-//! Reads a run's `plan.yaml`, which an earlier build may have written.
+//! Writes a run's `plan.yaml` without its passwords, and reads one that any build has written.
 
+use serde::Serialize;
 use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
 use splitbrain_record::migrate;
 
-use super::directory::RunDirectory;
+use super::directory::{self, RunDirectory};
 use super::input;
+use super::secret::{self, literal};
+
+/// Returns a suite's text for saving, with a variable in place of each password that it spells out.
+pub fn to_text(suite: &impl Serialize, header: &[String]) -> String {
+    let mut json = serde_json::to_value(suite).expect("a suite is plain data");
+    let has_passwords = literal::take_out(&mut json);
+    let header: Vec<String> = header.iter().map(|line| secret::masked_record(line)).collect();
+
+    // JSON sorts the keys, so the suite itself is easier to read.
+    if has_passwords {
+        splitbrain_config::write(&json, &header)
+    } else {
+        splitbrain_config::write(suite, &header)
+    }
+}
+
+/// Reverses [`to_text`]. Fails if the user has not given us a password again.
+pub fn with_passwords(file: &str, yaml: &str) -> anyhow::Result<String> {
+    secret::read_all(yaml);
+    if !literal::is_in(yaml) {
+        return Ok(yaml.to_string());
+    }
+
+    let (mut json, _) = splitbrain_config::parse::<Json>(file, yaml)?;
+    literal::put_back(&mut json)?;
+    Ok(splitbrain_config::write(&json, &[]))
+}
+
+impl RunDirectory {
+    /// Saves the plan. All of its secrets are masked from now on.
+    pub fn write_plan(&self, suite: &impl Serialize, header: &[String]) -> anyhow::Result<()> {
+        let text = to_text(suite, header);
+        secret::read_all(&text);
+        directory::write(&self.plan(), text)
+    }
+}
 
 /// A saved plan in today's format.
 pub struct SavedPlan {

@@ -10,11 +10,10 @@ use nix::unistd::geteuid;
 use splitbrain_config::usage::usage;
 use splitbrain_record::{Diagnostic, RunResult, SuiteRecord};
 
-use super::abandoned;
 use super::directory::{SuiteDirectory, created_at};
-use super::latest;
 use super::nofollow::Dir;
 use super::sparse::on_disk;
+use super::{abandoned, edited, latest};
 
 /// The results of one earlier command.
 #[derive(Clone, Debug)]
@@ -88,12 +87,11 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Returns the results that may be removed. `runs` is the [`list`] of `out`.
-    pub fn removable<'a>(self, out: &Path, runs: &'a [StoredRun]) -> Vec<&'a StoredRun> {
+    /// Returns the results that this policy doesn't keep. `runs` is the [`list`] of `out`.
+    pub fn outdated<'a>(self, out: &Path, runs: &'a [StoredRun]) -> Vec<&'a StoredRun> {
         let latest = latest::resolve(&out.join(latest::NAME)).canonicalize().unwrap_or_default();
         let mut expired = self.expired(runs, Local::now().naive_local());
         expired.retain(|run| latest.file_name() != Some(run.name.as_ref()));
-        expired.retain(|run| is_own_result(out, run));
         expired
     }
 
@@ -110,11 +108,21 @@ impl Retention {
     }
 }
 
-/// Returns whether a directory in `out` definitely holds results and belongs to the current user.
-fn is_own_result(out: &Path, run: &StoredRun) -> bool {
-    let Ok(dir) = Dir::open(&out.join(&run.name)) else { return false };
-    // Copied results and results from older versions lack our marker, but have a readable summary.
-    abandoned::is_ours(&dir) || (run.summary.is_some() && abandoned::is_owned(dir.as_file()))
+impl StoredRun {
+    /// Returns whether this directory in `out` is as Splitbrain left it for the current user: not a
+    /// copy, not renamed and not edited. No other may be removed.
+    pub fn is_untouched(&self, out: &Path) -> bool {
+        let Ok(dir) = Dir::open(&out.join(&self.name)) else { return false };
+        abandoned::is_ours(&dir) && !self.is_renamed() && !edited::is_edited(&dir)
+    }
+
+    /// Returns whether the user has changed the words after the timestamp, as in `…-release-keep`.
+    fn is_renamed(&self) -> bool {
+        let Some(summary) = &self.summary else { return false };
+        let title = self.name.splitn(3, '-').last().unwrap_or_default();
+        let original = Path::new(&summary.directory).file_name().unwrap_or_default();
+        original.to_string_lossy().splitn(3, '-').last() != Some(title)
+    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use splitbrain_record::migrate::{self, Outline};
 use splitbrain_record::{Diagnostic, SuiteRecord, json};
 
 use super::directory::{self, RunDirectory, SuiteDirectory};
-use super::{input, url_password};
+use super::input;
 
 /// How much of a campaign log we read to find its header.
 const CAMPAIGN_HEADER_MAX: u64 = 1 << 20;
@@ -58,11 +58,16 @@ impl SuiteDirectory {
         })
     }
 
-    /// Replaces the summary.
+    /// Replaces the summary. If that fails, the results count as unfinished until it succeeds.
     pub fn write_summary(&self, summary: &SuiteRecord) -> anyhow::Result<()> {
         let mut bytes = Vec::new();
         json::write_suite(summary, &mut bytes).context("cannot serialize the summary")?;
-        directory::write(&self.summary(), url_password::masked(&String::from_utf8_lossy(&bytes)))
+
+        let written = directory::write_masked(&self.summary(), bytes);
+        if let Some(in_use) = &self.in_use {
+            in_use.set_summary_stale(written.is_err());
+        }
+        written
     }
 }
 

@@ -38,29 +38,42 @@ pub fn masked(text: &str) -> String {
 /// Returns the password in a value that is one whole connection string. Unlike in running text, it
 /// may contain any character.
 pub fn in_connection_string(url: &str) -> Option<&str> {
-    if let Some((_, rest)) = url.split_once("password=") {
-        return rest.trim_start_matches('\'').split(['&', ' ', '\'']).next();
+    if let Some(password) = in_parameter(url) {
+        return Some(password);
     }
 
-    let (_, rest) = url.split_once("://")?;
-    let (login, _) = rest.rsplit_once('@')?;
-    let (_, password) = login.split_once(':')?;
-    Some(password)
+    let (scheme, rest) = url.split_once("://")?;
+    let password = in_login(rest.as_bytes())
+        .or_else(|| in_login_with_slash(scheme.as_bytes(), rest.as_bytes()))?;
+    let end = rest.rfind('@')?;
+    Some(&rest[password.start..end])
+}
+
+/// Returns the value of `password=` in a connection string, such as `host=db password='a b'`.
+pub(crate) fn in_parameter(text: &str) -> Option<&str> {
+    let start = memmem::find(&text.as_bytes().to_ascii_lowercase(), PARAMETER)? + PARAMETER.len();
+    match text[start..].strip_prefix('\'') {
+        Some(quoted) => quoted.split('\'').next(),
+        None => text[start..].split(['&', ' ', ';']).next(),
+    }
 }
 
 /// Returns the positions of the passwords in `text`, in order and without overlaps.
 pub(crate) fn find(text: &[u8]) -> Vec<Range<usize>> {
-    let mut found: Vec<Range<usize>> = Vec::new();
-    // A URL that was taken for a path has lost one of its slashes.
-    for scheme in memmem::find_iter(text, ":/") {
-        let start = scheme + if text[scheme..].starts_with(b"://") { 3 } else { 2 };
-        let rest = &text[start..];
-        let length = rest.iter().take(URL_MAX).take_while(|byte| is_in_url(**byte)).count();
-        // Don't cut a character in two at the limit.
-        let characters_end = rest[length..].iter().take_while(|byte| **byte >> 6 == 0b10).count();
-        let url = &rest[..length + characters_end.min(3)];
+    // Some JSON encoders escape each slash.
+    let mut colons: Vec<usize> =
+        memmem::find_iter(text, ":/").chain(memmem::find_iter(text, r":\/\/")).collect();
+    colons.sort_unstable();
 
-        for password in in_login(url).into_iter().chain(in_parameters(url)) {
+    let mut found: Vec<Range<usize>> = Vec::new();
+    for colon in colons {
+        // A URL that was taken for a path has lost one of its slashes.
+        let full = [&b"://"[..], br":\/\/"].into_iter().find(|it| text[colon..].starts_with(it));
+        let start = colon + full.map_or(2, <[u8]>::len);
+        let url = up_to_end_of_url(&text[start..]);
+
+        let login = in_login(url).or_else(|| full.and(in_login_with_slash(&text[..colon], url)));
+        for password in login.into_iter().chain(in_parameters(url)) {
             let password = start + password.start..start + password.end;
             let is_new = found.last().is_none_or(|last| last.end <= password.start);
             if is_new && is_secret(&text[password.clone()]) {
@@ -71,17 +84,55 @@ pub(crate) fn find(text: &[u8]) -> Vec<Range<usize>> {
     found
 }
 
-/// A URL ends before a backslash or a double quote, so masking never breaks a JSON string.
-fn is_in_url(byte: u8) -> bool {
-    byte > b' ' && !matches!(byte, b'"' | b'\\' | b'<' | b'>' | b'`')
+/// If `text` ends in the middle of what may be a URL, returns the position of its colon.
+pub(crate) fn find_unfinished(text: &[u8]) -> Option<usize> {
+    let word = text.iter().rev().take(URL_MAX).take_while(|byte| **byte > b' ' && **byte != b'"');
+    let from = text.len() - word.count();
+    (from..text.len()).find(|at| matches!(text[*at..], [b':'] | [b':', b'/' | b'\\', ..]))
+}
+
+/// A URL ends before a double quote or any escape but `\/`, so masking never breaks a JSON string.
+fn up_to_end_of_url(text: &[u8]) -> &[u8] {
+    let is_in_url = |at: &usize| match text[*at..] {
+        [b'\\', b'/', ..] => true,
+        [] | [..=b' ' | b'"' | b'\\' | b'<' | b'>' | b'`', ..] => false,
+        _ => true,
+    };
+    let length = (0..URL_MAX).take_while(is_in_url).count();
+
+    // Don't cut a character in two at the limit.
+    let characters_end = text[length..].iter().take_while(|byte| **byte >> 6 == 0b10).count();
+    &text[..length + characters_end.min(3)]
+}
+
+fn authority(url: &[u8]) -> &[u8] {
+    url.split(|byte| matches!(byte, b'/' | b'?')).next().unwrap_or_default()
 }
 
 /// Finds the password in `user:password@host/path`.
 fn in_login(url: &[u8]) -> Option<Range<usize>> {
-    let authority = url.split(|byte| matches!(byte, b'/' | b'?')).next()?;
-    let end = memchr::memrchr(b'@', authority)?;
-    let colon = memchr::memchr(b':', &authority[..end])?;
+    let end = memchr::memrchr(b'@', authority(url))?;
+    let colon = memchr::memchr(b':', &url[..end])?;
     Some(colon + 1..end)
+}
+
+/// Finds the password in `user:pass/word@host`. Such a URL is invalid, but random passwords often
+/// have a slash, and programs print the URL that they reject. `before` ends with the scheme.
+fn in_login_with_slash(before: &[u8], url: &[u8]) -> Option<Range<usize>> {
+    let start = memchr::memchr(b':', authority(url))? + 1;
+    let at = start + memchr::memchr(b'@', &url[start..])?;
+    let password = &url[start..at];
+
+    // In `http://host:80/@user` and `db://host:1/shop?user=a@b`, a port follows the colon.
+    let digits = password.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let may_be_port = (digits > 0 && !url[start + digits].is_ascii_alphabetic())
+        || matches!(password, [b'{' | b'$' | b'%', ..]);
+    let is_web = before.ends_with(b"http") || before.ends_with(b"https");
+    let has_more_parts = password.iter().any(|byte| b"?,:".contains(byte));
+    if url.starts_with(b"[") || (may_be_port && (is_web || has_more_parts)) {
+        return None;
+    }
+    Some(start..at + memchr::memrchr(b'@', authority(&url[at..]))?)
 }
 
 /// Finds the passwords in `host/path?password=one&sslPassword=two`.
@@ -96,11 +147,20 @@ fn in_parameters(url: &[u8]) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
-/// Returns false for a placeholder, such as `{env.NAME}`, `${NAME}` or the `PASSWORD` in a help text.
 fn is_secret(password: &[u8]) -> bool {
-    let is_placeholder =
-        matches!(password, [] | [b'{', .., b'}'] | [b'$', b'{', .., b'}'] | b"PASSWORD");
-    !is_placeholder && !EXEMPT.read().contains(password)
+    !is_placeholder(password) && !EXEMPT.read().contains(password)
+}
+
+/// Returns whether a text only stands for a password, like `{env.NAME}`, `$NAME`, `%s` or the
+/// `PASSWORD` in a help text.
+pub(crate) fn is_placeholder(password: &[u8]) -> bool {
+    let is_in_variable = |byte: &u8| byte.is_ascii_uppercase() || *byte == b'_';
+    match password {
+        [] | [b'{', .., b'}'] | [b'$', b'{', .., b'}'] | [b'$', b'(', ..] => true,
+        b"PASSWORD" | b"%s" | b"%v" | b"***" => true,
+        [b'$', name @ ..] => name.iter().all(is_in_variable),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -119,6 +179,17 @@ mod tests {
         ] {
             assert_eq!(masked(text), expected);
         }
+    }
+
+    #[test]
+    fn a_password_may_contain_what_would_end_a_valid_login() {
+        for password in ["Zq81/kkP0x7", "/Zq81+=", "81/kk", "a?b#c", "a/b@c", r"Zq\/kk"] {
+            assert_eq!(masked(&format!("db://app:{password}@db/shop")), "db://app:***@db/shop");
+        }
+        assert_eq!(masked(r"db:\/\/app:Zq\/kk@db\/shop"), r"db:\/\/app:***@db\/shop");
+
+        let text = "db://h:1/shop?user=a@b http://[::1]:80/@a http://h:{port}/@a a:/bin:/home/a@b";
+        assert_eq!(masked(text), text);
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! We write the history and events this way, because a stall on the harness's own disk must not
 //! look like a slow store. For example, if the disk stalls for 2 s, clients keep appending to the
-//! buffer at full speed, and the thread catches up afterwards.
+//! buffer at full speed, and the thread catches up afterwards. The thread also masks secrets, so the
+//! file never holds one.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -13,6 +14,8 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+
+use super::secret::Masker;
 
 /// How often we write to disk. This bounds both how much a killed harness loses and how far the
 /// live check lags.
@@ -48,6 +51,7 @@ struct Buffer {
 #[derive(Debug)]
 struct Disk {
     file: File,
+    masker: Masker,
     /// The bytes being written. Swapped with the buffer, to reuse the allocation.
     bytes: Vec<u8>,
 }
@@ -57,7 +61,8 @@ impl WriteBehind {
     pub fn create(path: &Path) -> io::Result<WriteBehind> {
         let mut options = File::options();
         options.write(true).create(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
-        let disk = Disk { file: options.open(path)?, bytes: Vec::new() };
+        let disk =
+            Disk { file: options.open(path)?, masker: Masker::for_records(), bytes: Vec::new() };
         let file = Arc::new(Shared { waiting: Mutex::default(), disk: Mutex::new(disk) });
 
         let weak = Arc::downgrade(&file);
@@ -105,6 +110,8 @@ impl Write for WriteBehind {
 impl Drop for Shared {
     fn drop(&mut self) {
         self.write_waiting();
+        let Disk { file, masker, .. } = self.disk.get_mut();
+        file.write_all(&masker.finish()).ok();
     }
 }
 
@@ -112,7 +119,7 @@ impl Shared {
     /// Writes the buffer to disk. Writers can fill it again meanwhile.
     fn write_waiting(&self) {
         let mut disk = self.disk.lock();
-        let Disk { file, bytes } = &mut *disk;
+        let Disk { file, masker, bytes } = &mut *disk;
         {
             let mut waiting = self.waiting.lock();
             if waiting.failure.is_some() {
@@ -121,7 +128,7 @@ impl Shared {
             std::mem::swap(&mut waiting.bytes, bytes);
         }
 
-        let written = file.write_all(bytes);
+        let written = file.write_all(&masker.push(bytes));
         bytes.clear();
         if let Err(error) = written {
             self.waiting.lock().failure.get_or_insert(error);

@@ -38,14 +38,15 @@ fn fingerprint(data: &impl serde::Serialize) -> String {
     hexadecimal(&sha256(json)[..6])
 }
 
-/// Serializes a plan as a suite with a single test.
+/// Serializes a plan as a suite with a single test, without its passwords.
 fn to_yaml(plan: &PlannedRun) -> String {
-    splitbrain_runner::suite::write(&plan.to_suite(&plan.name), &[])
+    splitbrain_results::plan::to_text(&plan.to_suite(&plan.name), &[])
 }
 
 /// Parses what [`to_yaml`] wrote. `file` names the source in error messages.
 fn from_yaml(file: &str, yaml: &str, kinds: &KnownTargets) -> anyhow::Result<PlannedRun> {
-    let suite = splitbrain_runner::suite::parse(file, yaml, kinds)?;
+    let yaml = splitbrain_results::plan::with_passwords(file, yaml)?;
+    let suite = splitbrain_runner::suite::parse(file, &yaml, kinds)?;
     // A serialized plan has its own seed and no random choices left.
     let runs = plan::expand(&suite, kinds, Seed(0), None)
         .map_err(|error| usage(format!("{file}: {error}")))?;

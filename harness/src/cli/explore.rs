@@ -23,7 +23,7 @@ use splitbrain_search::explore::{CRASH_IMAGES, Explorer, Options, RANDOM};
 use splitbrain_search::replay::RecordedRun;
 use splitbrain_search::subject::Subject;
 
-use super::output::Output;
+use super::output::{Output, unless_failed};
 use super::program::ProgramArgs;
 use super::subject::SubjectArgs;
 use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
@@ -167,7 +167,8 @@ impl Search<'_> {
         let code = self.pool.signals.exit_code(ExitCode::from_result(result));
         // Shrinking can take minutes, so we save the report first. We print it last, so that it
         // stays on the screen.
-        args.output.save(&batch.directory, &|style| text::explore(&report, style))?;
+        let saved = args.output.save(&batch.directory, &|style| text::explore(&report, style));
+        unless_failed(result, saved)?;
 
         // An error while shrinking doesn't change the exit code, but we print it unless it is an
         // interrupt. We skip crash images, which have no plan to shrink.

@@ -7,6 +7,7 @@
 //!
 //! No other layer prints. Reports go to stdout, while progress and errors go to stderr.
 
+mod archive;
 mod check;
 mod cluster;
 mod conform;
@@ -107,7 +108,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Test a store", &["install", "run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
     ("Investigate a failure", &["report", "logs", "replay", "shrink"]),
-    ("Manage results", &["merge", "prune"]),
+    ("Manage results", &["merge", "archive", "prune"]),
     ("Look up a name", &["list", "explain"]),
     ("Built-in store", &["node"]),
 ];
@@ -152,6 +153,8 @@ enum Action {
     Cluster(cluster::ClusterAction),
     /// Merge the results of `run --part` into one report
     Merge(merge::Args),
+    /// Pack results into a tar file that is safe to share
+    Archive(archive::Args),
     /// Remove old runs; failed ones are kept longest
     Prune(prune::Args),
     /// List suites, faults, workloads, targets, anomalies, gates and more
@@ -389,6 +392,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Action::Cluster(cluster::ClusterAction::Up(args)) => cluster::up::main(&args, verbose > 0),
         Action::Cluster(cluster::ClusterAction::Show(args)) => cluster::show(&args),
         Action::Merge(args) => merge::main(&args),
+        Action::Archive(args) => archive::main(&args),
         Action::Prune(args) => prune::main(&args),
         Action::List(args) => list::main(&args),
         Action::Explain(args) => explain::main(&args),

@@ -9,8 +9,9 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, Untested, Waiver};
 use splitbrain_reports::export::svg;
 use splitbrain_reports::text::{self, Style};
+use splitbrain_results::abandoned;
 use splitbrain_results::directory::{self, SuiteDirectory};
-use splitbrain_results::{abandoned, url_password};
+use splitbrain_results::secret::{self, literal};
 use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
 use splitbrain_runner::pool::Pool;
 
@@ -43,6 +44,11 @@ impl Output {
     ) -> anyhow::Result<Batch<'a>> {
         for pods in targets.survey()? {
             super::eprint(&pods);
+        }
+
+        // The first results repeat the settings, so their passwords must be masked from now on.
+        for (spec, _) in targets.records() {
+            literal::take_out(&mut serde_json::json!({ "target": spec }));
         }
 
         // From here on we have results to save, so a signal no longer ends the process immediately.
@@ -133,15 +139,14 @@ impl Output {
         }
     }
 
-    /// Saves a report and prints it.
+    /// Prints a report and saves it. Printing comes first, because the disk may be full.
     pub(super) fn publish(
         &self,
         directory: &SuiteDirectory,
         render: &dyn Fn(&Style) -> String,
     ) -> anyhow::Result<()> {
-        self.save(directory, render)?;
         print(&render(&style::stdout(self.style)));
-        Ok(())
+        self.save(directory, render)
     }
 
     /// Writes a command's report, and the plots for each failed run in its summary.
@@ -156,7 +161,7 @@ impl Output {
         for run in runs.iter().filter(|run| run.result == RunResult::Fail) {
             // A search only keeps the files for some of its runs.
             if let Some(detail) = report::detail(directory, run) {
-                directory::write(
+                directory::write_masked(
                     &directory.run(&run.directory).timeline(),
                     svg::run(run, &detail),
                 )?;
@@ -172,27 +177,27 @@ impl Output {
         render: &dyn Fn(&Style) -> String,
     ) -> anyhow::Result<()> {
         let report = text::with_width(None, || render(&style::file(self.style)));
-        directory::write(path, screen::filtered(&report, false))
+        directory::write_masked(path, screen::filtered(&report, false))
     }
 
-    /// Writes a suite's report and each run's counterexample. Prints the full report if `verbose`,
-    /// and a one-screen digest otherwise.
+    /// Prints a suite's full report if `verbose`, and a one-screen digest otherwise. Then writes the
+    /// report and each run's counterexample.
     pub(super) fn publish_suite(
         &self,
         directory: &SuiteDirectory,
         summary: &SuiteRecord,
         verbose: bool,
     ) -> anyhow::Result<()> {
-        for run in &summary.runs {
-            self.write_counterexample(directory, run)?;
-        }
-
         let detail = |run: &_| report::detail(directory, run);
-        self.save(directory, &|style| text::suite(summary, &detail, style))?;
-
         let render = if verbose { text::suite } else { text::brief };
         print(&render(summary, &detail, &style::stdout(self.style)));
-        Ok(())
+
+        let written = summary
+            .runs
+            .iter()
+            .try_for_each(|run| self.write_counterexample(directory, run))
+            .and_then(|()| self.save(directory, &|style| text::suite(summary, &detail, style)));
+        unless_failed(summary.result, written)
     }
 
     /// Writes a run's counterexample into its directory, if it has one.
@@ -204,17 +209,39 @@ impl Output {
 
         let render = || text::counterexample(run, &detail, &style::file(self.style));
         if let Some(counterexample) = text::with_width(None, render) {
-            directory::write(&suite.run(&run.directory).counterexample(), counterexample)?;
+            directory::write_masked(&suite.run(&run.directory).counterexample(), counterexample)?;
         }
         Ok(())
     }
+}
+
+/// Passes on the outcome of saving something. After a proven failure we only print an error, because a
+/// full disk must not change the exit code.
+pub(super) fn unless_failed(result: RunResult, saved: anyhow::Result<()>) -> anyhow::Result<()> {
+    match saved {
+        Err(error) if result == RunResult::Fail => eprint(&format!("error: {error:#}")),
+        saved => saved?,
+    }
+    Ok(())
+}
+
+/// Returns an argument with `***` in place of a password, as in `--set password=***`.
+fn without_password(argument: &str) -> String {
+    let setting = argument.strip_prefix("--set=").unwrap_or(argument);
+    let Some((name, value)) = setting.split_once('=').filter(|(name, _)| !name.contains(':'))
+    else {
+        return secret::masked_record(argument);
+    };
+
+    let before = &argument[..argument.len() - value.len()];
+    secret::masked_record(&format!("{before}{}", literal::masked_setting(name, value)))
 }
 
 /// Returns the shell command that calls Splitbrain with `arguments`. We use the bare program name,
 /// because its path would be meaningless on another machine.
 pub(super) fn command_line(arguments: impl IntoIterator<Item = String>) -> anyhow::Result<String> {
     let mut words = vec!["splitbrain".to_string()];
-    words.extend(arguments.into_iter().map(|argument| url_password::masked(&argument)));
+    words.extend(arguments.into_iter().map(|argument| without_password(&argument)));
     shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
 }
 

@@ -15,7 +15,7 @@ Example:
   splitbrain prune --dry-run           list the results that would be removed
   splitbrain prune --keep-last 5 --keep-days 0
 
-Running suites, the target of `latest`, and directories that Splitbrain did not create are never removed.")]
+Running suites, the target of `latest`, and results that you have copied or edited are never removed.")]
 pub(super) struct Args {
     /// Directory with the results of earlier commands
     #[arg(long, value_name = "DIR", default_value = "runs")]
@@ -48,8 +48,14 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let mut removed = 0;
     let mut bytes = 0;
     let mut code = ExitCode::Pass;
-    for run in retention.removable(&args.out, &runs) {
+    for run in retention.outdated(&args.out, &runs) {
         let directory = SuiteDirectory::at(&args.out).inner(&run.name);
+        if !run.is_untouched(&args.out) {
+            let path = directory.path().display();
+            print(&format!("keeping {path}, which is not as Splitbrain left it\n"));
+            continue;
+        }
+
         print(&format!("{doing} {}, {}\n", directory.path().display(), units::bytes(run.bytes)));
         if !args.dry_run
             && let Err(error) = directory.remove()

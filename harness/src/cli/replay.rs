@@ -20,7 +20,7 @@ use splitbrain_search::campaign::log::Log;
 use splitbrain_search::replay::{RecordedRun, ReplayPlan, first_anomaly};
 use splitbrain_search::suite::{self, SuiteRun};
 
-use super::output::Output;
+use super::output::{Output, unless_failed};
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
 
 #[derive(clap::Args)]
@@ -96,7 +96,7 @@ impl Replayer<'_> {
         if args.runs == 1 {
             self.publish_comparison(directory, &summary)?;
         } else {
-            self.publish_failure_rate(directory, &summary)?;
+            unless_failed(summary.result, self.publish_failure_rate(directory, &summary))?;
         }
         Ok(ExitCode::from_result(summary.result))
     }
@@ -119,8 +119,10 @@ impl Replayer<'_> {
                 faults: self.replay.compare(&self.recorded, &directory.run(&now.directory)),
                 notes: &self.replay.notes,
             };
-            output.write(&directory.replay(), &|style| text::replay(&comparison, style))?;
             print(&format!("\n{}", text::replay(&comparison, &style::stdout(output.style))));
+            let written =
+                output.write(&directory.replay(), &|style| text::replay(&comparison, style));
+            unless_failed(summary.result, written)?;
         }
 
         output.publish_suite(directory, summary, false)

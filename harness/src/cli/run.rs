@@ -27,7 +27,7 @@ use splitbrain_search::standard::StandardSuite;
 use splitbrain_search::suite::SuiteRun;
 use splitbrain_targets::KnownTargets;
 
-use super::output::Output;
+use super::output::{Output, unless_failed};
 use super::sources::{self, HashedSuite};
 use super::{CommandResult, Failure, database, eprint, number, print, style, subject, with_pool};
 
@@ -371,12 +371,13 @@ fn run_suite(
     }
 
     let mut suite = SuiteRun::new(batch, Log::open(header, None)?)?;
-    let progress = args.output.progress();
-    if let Some(standard) = &standard {
-        super::output::warn_about_machine(&standard.untestable(), &args.waive);
-        suite.run_standard(standard, &args.waive, &progress)?;
+    match run_tests(args, &mut suite, standard.as_ref(), &runs) {
+        Err(error) if error.is::<Aborted>() => return Err(error),
+        executed => {
+            let so_far = judge::worst(suite.campaign.records.iter().map(|run| run.result));
+            unless_failed(so_far, executed)?;
+        }
     }
-    suite.run(&runs, progress)?;
 
     // Trying alternatives adds unplanned runs. `splitbrain merge` doesn't expect any in `--part`
     // results, and `--stop-on-violation` asks us to finish quickly.
@@ -390,13 +391,23 @@ fn run_suite(
     }
 
     let summary = suite.conclude()?;
-    match args.output.publish_suite(&suite.campaign.batch.directory, &summary, verbose) {
-        Ok(()) => {}
-        // A full disk must not hide a proven violation.
-        Err(error) if summary.result == RunResult::Fail => eprint(&format!("error: {error:#}")),
-        Err(error) => return Err(error),
-    }
+    args.output.publish_suite(&suite.campaign.batch.directory, &summary, verbose)?;
     Ok(summary.result)
+}
+
+/// Executes the standard tests, if any, and then the suite's own.
+fn run_tests(
+    args: &Args,
+    suite: &mut SuiteRun<'_>,
+    standard: Option<&StandardSuite>,
+    runs: &[PlannedRun],
+) -> anyhow::Result<()> {
+    let progress = args.output.progress();
+    if let Some(standard) = standard {
+        super::output::warn_about_machine(&standard.untestable(), &args.waive);
+        suite.run_standard(standard, &args.waive, &progress)?;
+    }
+    suite.run(runs, progress)
 }
 
 /// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.

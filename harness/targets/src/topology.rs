@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
-use splitbrain_results::logs;
+use splitbrain_results::{logs, secret};
 
 use super::client::driver::Driver;
 use super::{ExitWatch, Launcher};
@@ -103,6 +103,8 @@ impl Endpoints {
 
     /// Returns which of the process's starts, numbered from 1, were followed by `text` in its log.
     pub fn starts_that_logged(&self, text: &str) -> BTreeSet<usize> {
+        // The log is masked.
+        let text = secret::masked(text);
         let mut found = BTreeSet::new();
         for (index, log) in LOGS.iter().enumerate() {
             let mut offset = 0;
@@ -118,8 +120,9 @@ impl Endpoints {
 
     /// Returns whether the process has logged `text` since its last start.
     pub fn logged(&self, text: &str) -> bool {
+        let text = secret::masked(text);
         LOGS.iter().zip(self.log_offsets()).any(|(log, offset)| {
-            logs::lines(&self.folder.join(log), offset).any(|line| line.contains(text))
+            logs::lines(&self.folder.join(log), offset).any(|line| line.contains(&text))
         })
     }
 }

@@ -16,7 +16,6 @@ use splitbrain_history::Micros;
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::starvation::Starvation;
 use splitbrain_record::{Event, EventRecord, json};
-use splitbrain_results::url_password;
 use splitbrain_results::write_behind::WriteBehind;
 use tokio::sync::mpsc;
 
@@ -110,8 +109,7 @@ impl EventLog {
         // One write per line, so that a killed run tears at most its last line. `flush` reports errors.
         let mut line = Vec::new();
         if json::write_event(&record, &mut line).is_ok() {
-            let line = url_password::masked(&String::from_utf8_lossy(&line));
-            state.file.write_all(line.as_bytes()).ok();
+            state.file.write_all(&line).ok();
         }
         state.file.hurry();
 

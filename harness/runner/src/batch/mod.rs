@@ -172,8 +172,12 @@ impl Batch<'_> {
         Ok(summary)
     }
 
-    /// Computes a summary's result, and writes it to disk.
-    pub fn save(&self, summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
+    /// Writes a summary of the runs so far. It says that it is unfinished, and so cannot pass, in case
+    /// we are killed or the disk fills up before the next one.
+    pub fn save(&self, mut summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
+        if summary.plan.gaps.iter().all(|gap| gap.cause != Cause::Interrupted) {
+            summary.plan.add_gap(Cause::Interrupted, "the results are unfinished");
+        }
         let summary = self.judge(summary);
         self.write(&summary)?;
         Ok(summary)

@@ -15,10 +15,11 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use splitbrain_history::operation::{Op, Outcome, Reason};
 use splitbrain_history::{History, Micros, Operation, OperationId, Origin, Timestamp, jsonl};
-use splitbrain_record::{CrashImage, Examination};
-use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_record::{CrashImage, Diagnostic, Examination};
+use splitbrain_results::directory::{RunDirectory, write_masked};
 use splitbrain_results::input;
 use splitbrain_results::sparse::{Links, copy};
+use splitbrain_results::withheld::Missing;
 use splitbrain_testbed::linux::sandbox;
 
 use super::timeline::read_json;
@@ -54,8 +55,8 @@ pub(crate) fn restore(
     };
 
     run.image().create(0)?;
-    write(&description(&run.image()), serde_json::to_vec_pretty(image)?)?;
-    write(
+    write_masked(&description(&run.image()), serde_json::to_vec_pretty(image)?)?;
+    write_masked(
         &run.image().history(),
         jsonl::write(&history, BufWriter::new(Vec::new()))?.into_inner()?,
     )?;
@@ -75,7 +76,7 @@ pub(crate) fn keep_image(
             write_directory(crashed, &input::open(&crashed.recording)?, &run.image(), false)?;
         }
     }
-    Ok(run.erase_secrets()?)
+    Ok(())
 }
 
 /// If an earlier run started from a crash image, returns what we need to repeat it.
@@ -83,6 +84,17 @@ pub fn saved_image(run: &RunDirectory) -> anyhow::Result<Option<Imaging>> {
     let saved = run.image();
     if !saved.path().exists() {
         return Ok(None);
+    }
+
+    // A recovery from a part of the image would say nothing about the failure.
+    if let Some(Missing { path, reason }) =
+        run.missing_files().into_iter().find(Missing::is_in_image)
+    {
+        let path = run.path().join(path);
+        anyhow::bail!(Diagnostic::new(
+            format!("{} was left out of the archive, because {reason}", path.display()),
+            "replay this crash image on the machine that found it, or run the test again",
+        ));
     }
 
     let image: CrashImage = read_json(&description(&saved))?;

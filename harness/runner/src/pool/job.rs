@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use splitbrain_record::{RunRecord, RunResult, RunSetup, TargetRecord};
-use splitbrain_results::compressed;
-use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::{compressed, logs};
 use splitbrain_targets::Target;
 use splitbrain_testbed::process::Processes;
 use tokio::sync::watch;
@@ -15,7 +15,6 @@ use crate::images::{self, Imaging};
 use crate::run::Listener;
 use crate::run::prompt::Prompt;
 use crate::run::{RunContext, execute, setup};
-use crate::suite;
 use crate::suite::plan::PlannedRun;
 
 /// A run that's ready for a pool worker.
@@ -56,7 +55,8 @@ impl Job {
         }
         // No subdirectories for nodes yet: the run creates them when it starts.
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
-        write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
+        directory.withhold_unmasked_files().with_context(|| format!("cannot write to {path}"))?;
+        directory.write_plan(&plan.to_suite(&plan.name), &header)?;
 
         let setup = RunSetup { by_hand: prompt.is_some(), ..setup(&plan, &target, target_record) };
         let context = RunContext {
@@ -87,13 +87,10 @@ impl Job {
                     .unwrap_or_else(|error| tracing::error!("{error:#}"));
             }
 
-            if keep_data || has_damage {
-                warn_of_secret(&judged);
-            }
-
             // Crash images need the files next to a recorded run's data, and read its history many times.
             let keep_data = keep_data || plan.is_recorded();
             clean_up_data(&judged, &mut record, keep_data || has_damage)?;
+            review_secrets(&judged);
             if !keep_data && plan.image().is_none() {
                 compress_histories(&judged, &record)?;
             }
@@ -117,11 +114,20 @@ async fn execute_in_sandbox(
     super::sandbox::execute(imaging, setup, &context.directory, context.interrupt).await
 }
 
-/// Warns if the data that we keep contains a secret, since users pass failed runs on to others.
-fn warn_of_secret(directory: &RunDirectory) {
-    if let Some((file, variable)) = directory.secret_in_data() {
-        let file = file.display();
-        tracing::warn!("{file} contains the value of {variable}; check before you share this run");
+/// Searches the files that we couldn't mask. We warn about those that keep a secret, since users also
+/// pass runs on without an archive.
+fn review_secrets(directory: &RunDirectory) {
+    let run = directory.path().display();
+    match directory.review_secrets() {
+        Ok(withheld) => {
+            if let Some((path, reason)) = withheld.first_key_value() {
+                tracing::warn!(
+                    "don't share {run}/{path}: {reason}; `splitbrain archive` leaves it out"
+                );
+            }
+        }
+        // The files stay withheld.
+        Err(error) => tracing::warn!("cannot search {run} for secrets: {error}"),
     }
 }
 
@@ -135,15 +141,16 @@ fn clean_up_data(
     directory.remove_sockets().ok();
 
     if keep_data {
-        // This only saves space, and fails for a run without nodes.
+        // These only save space, and fail for a run without nodes.
         directory.shrink_data().ok();
+        directory.trim_logs(u64::MAX).ok();
         return Ok(());
     }
 
     directory.remove_data().context("cannot remove the nodes' data")?;
     // A crash image that passed keeps no data, so its start script would not work.
     std::fs::remove_file(directory.image().path().join("start.sh")).ok();
-    directory.trim_logs().context("cannot trim the nodes' logs")?;
+    directory.trim_logs(logs::KEPT).context("cannot trim the nodes' logs")?;
     if let Some(stop) = &mut record.live_check.stopped {
         // The frozen copies were removed with the data.
         stop.frozen.clear();

@@ -15,6 +15,8 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::RunSetup;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::input;
+use splitbrain_results::plan::with_passwords;
+use splitbrain_results::secret::literal;
 use splitbrain_targets::{OWN_PROGRAM, disk};
 use splitbrain_testbed::linux::sandbox;
 use tokio::sync::watch;
@@ -49,6 +51,7 @@ pub(crate) async fn execute(
     command
         .arg0("splitbrain")
         .arg(COMMAND)
+        .envs(literal::variables())
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
@@ -147,8 +150,9 @@ fn enter(outer: &Path, length: usize, is_temporary: bool) -> anyhow::Result<RunD
 
 fn read_plan(directory: &RunDirectory) -> anyhow::Result<PlannedRun> {
     let kinds = splitbrain_targets::kinds()?;
-    let text = std::fs::read_to_string(directory.plan())?;
-    let suite = suite::parse(&directory.plan().display().to_string(), &text, &kinds)?;
+    let file = directory.plan().display().to_string();
+    let text = with_passwords(&file, &std::fs::read_to_string(directory.plan())?)?;
+    let suite = suite::parse(&file, &text, &kinds)?;
 
     // A saved plan has its own seed, and no random choices left.
     Ok(plan::expand(&suite, &kinds, Seed(0), None)?.remove(0))

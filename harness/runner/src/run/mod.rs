@@ -29,6 +29,7 @@ pub use self::shared::recording::Listener;
 use crate::panics;
 use crate::run::phases::create::begin;
 use crate::run::phases::run_and_stop;
+use crate::run::shared::crash_lines::keep_crash_lines;
 use splitbrain_results::secret;
 use splitbrain_testbed::linux::sandbox::with_outer_paths;
 
@@ -48,6 +49,7 @@ pub async fn execute(
     // Ignore panics that happened before this run.
     let earlier_panics = panics::count();
     let plans = plan.by_workload();
+    keep_crash_lines(plan, &context.target);
 
     let (recording, started) = begin(&plans, Some(setup), context).await?;
     let result = match started {

@@ -6,6 +6,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_record::FileHashes;
+use splitbrain_results::secret::masked_record;
 use splitbrain_runner::batch::Targets;
 
 /// We don't print values this long, because two hashes would not help the reader.
@@ -28,7 +29,8 @@ impl Identity {
     }
 
     pub(crate) fn add(&mut self, name: impl ToString, value: impl ToString) {
-        let property = (name.to_string(), value.to_string());
+        // We compare with properties that were masked when they were saved.
+        let property = (masked_record(&name.to_string()), masked_record(&value.to_string()));
         if !self.0.contains(&property) {
             self.0.push(property);
         }

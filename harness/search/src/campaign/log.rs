@@ -16,9 +16,10 @@ use splitbrain_record::{
     CAMPAIGN_VERSION, Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan, json,
 };
 use splitbrain_reports::text::Offer;
-use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::directory::{SuiteDirectory, write_masked};
 use splitbrain_results::hash::hash;
 use splitbrain_results::nofollow::{self, Access};
+use splitbrain_results::secret;
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_targets::OWN_PROGRAM;
 
@@ -174,13 +175,13 @@ impl Log {
         for trial in &self.trials {
             text += &(serde_json::to_string(trial)? + "\n");
         }
-        splitbrain_results::directory::write(&SuiteDirectory::at(directory).campaign(), text)
+        write_masked(&SuiteDirectory::at(directory).campaign(), text)
     }
 
     /// Appends a run, both in memory and on disk.
     pub(super) fn append(&mut self, directory: &Path, trial: Trial) -> anyhow::Result<()> {
         let path = SuiteDirectory::at(directory).campaign();
-        let line = serde_json::to_string(&trial)? + "\n";
+        let line = secret::masked_record(&serde_json::to_string(&trial)?) + "\n";
         self.trials.push(trial);
 
         nofollow::open(&path, Access::Append)

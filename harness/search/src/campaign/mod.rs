@@ -23,7 +23,6 @@ use splitbrain_record::{
     Cause, Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult, SuitePlan, SuiteRecord,
 };
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_results::url_password;
 use splitbrain_runner::batch::Batch;
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::pool::job::Job;
@@ -143,7 +142,7 @@ impl<'a> Campaign<'a> {
     pub fn new(batch: Batch<'a>, mut log: Log) -> anyhow::Result<Self> {
         let directory = batch.directory.clone();
         log.header.add_programs(Identity::from_targets(&batch.targets))?;
-        log.header.command.get_or_insert_with(|| url_password::masked(&batch.origin.command));
+        log.header.command.get_or_insert_with(|| batch.origin.command.clone());
         log.write(directory.path())?;
 
         let has_summary = directory.summary().exists();

@@ -26,7 +26,7 @@ pub fn save(
     findings::write_pages(&report.findings, &summary.runs, directory);
 
     let json = serde_json::to_string_pretty(&report)? + "\n";
-    match directory::write(&directory.path().join("findings.json"), json) {
+    match directory::write_masked(&directory.path().join("findings.json"), json) {
         // A full disk must not hide a finding.
         Err(error) if summary.result == RunResult::Fail => tracing::error!("{error:#}"),
         written => written?,

@@ -91,8 +91,10 @@ fn without_passwords(text: &str) -> String {
 
 /// Writes a plan as a suite with one line per key, fault and step. `serde_yaml` has no flow style, but JSON is YAML too.
 fn compact_suite(plan: &PlannedRun) -> String {
-    let run =
+    let mut run =
         serde_json::to_value(&plan.to_suite(&plan.name).tests[0]).expect("a run is plain data");
+    secret::literal::take_out(&mut run);
+
     let mut lines = vec!["suite: finding\ntests:\n- name: finding".to_string()];
     for (key, value) in run.as_object().into_iter().flatten() {
         match (key.as_str(), value) {

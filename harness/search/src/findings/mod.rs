@@ -127,7 +127,8 @@ pub(crate) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
             let page =
                 text::with_width(None, || text::finding_page(finding, record, detail.as_ref()));
             let page = excerpts::without_local_paths(&page);
-            if let Err(error) = directory::write(&run.path().join(&finding.bug_report), page) {
+            if let Err(error) = directory::write_masked(&run.path().join(&finding.bug_report), page)
+            {
                 // A full disk must not hide a finding.
                 tracing::error!("{error:#}");
             }

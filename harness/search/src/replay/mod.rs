@@ -38,7 +38,8 @@ impl ReplayPlan {
     pub fn new(recorded: &RecordedRun) -> ReplayPlan {
         // A crash image already determines everything that happened before the recovery.
         if recorded.plan.image().is_some() {
-            return ReplayPlan::unchanged(&recorded.plan);
+            let notes = recorded.notes.clone();
+            return ReplayPlan { notes, ..ReplayPlan::unchanged(&recorded.plan) };
         }
 
         let mut replay = by_role::rewrite(&recorded.plan, &recorded.faults);

@@ -14,6 +14,7 @@ use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::plan::SavedPlan;
 use splitbrain_results::summary;
+use splitbrain_results::withheld::Missing;
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::images;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -33,7 +34,7 @@ pub struct RecordedRun {
     /// The run's entry in the suite summary, or `None` if the run directory was copied without the
     /// summary.
     pub record: Option<RunRecord>,
-    /// What `plan` lacks, if an earlier release saved it.
+    /// What the run lacks, if an earlier release saved it or it comes from an archive.
     pub notes: Vec<String>,
 }
 
@@ -51,10 +52,15 @@ impl RecordedRun {
         };
 
         let file = directory.plan().display().to_string();
-        let SavedPlan { yaml, notes } = SavedPlan::read(&directory)?;
+        let SavedPlan { yaml, mut notes } = SavedPlan::read(&directory)?;
         let imaging =
             images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
         let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
+        for Missing { path, reason } in directory.missing_files() {
+            notes.push(format!(
+                "{path} was left out of the archive, because {reason}; a replay doesn't need it"
+            ));
+        }
 
         let record = read_record(&directory, &plan.name)?;
         Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record, notes })

@@ -8,7 +8,8 @@ use std::path::Path;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::findings::template;
 use splitbrain_record::Event;
-use splitbrain_results::{logs, secret};
+use splitbrain_results::{log_cap, logs, secret};
+use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;
 use tokio::task::spawn_blocking;
 
@@ -51,13 +52,26 @@ struct Report {
 #[derive(Default)]
 pub struct LogPositions(BTreeMap<NodeId, [u64; 2]>);
 
+/// Keeps the cap on the logs from dropping a report that we will look for. Call this before the
+/// target's first process starts.
+pub fn keep_reports(target: &Target) {
+    RUNTIME_REPORTS.into_iter().for_each(log_cap::keep_lines_with);
+    target.description().launch.crash.iter().for_each(|marker| log_cap::keep_lines_with(marker));
+    target.services().values().for_each(|service| keep_reports(service));
+}
+
+/// Returns a target's `crash` strings as they would appear in a log, which is masked.
+fn crash_strings(target: &Target) -> Vec<String> {
+    target.description().launch.crash.iter().map(|marker| secret::masked(marker)).collect()
+}
+
 impl Cluster {
     /// Returns an [`Event::CrashLogged`] for each distinct report in the logs so far.
     pub async fn crashes_in_logs(&self) -> Vec<Event> {
         let mut events = Vec::new();
         for node in self.layout.processes.clone() {
             let owner = self.owner(node);
-            let listed = owner.target.description().launch.crash.clone();
+            let listed = crash_strings(&owner.target);
             let (topology, folder) = (owner.topology.clone(), self.shared.directory.node(node));
 
             let search = move || {
@@ -87,7 +101,7 @@ impl Cluster {
     pub fn has_new_crash_line(&self, read: &mut LogPositions) -> bool {
         let mut is_found = false;
         for node in self.layout.processes.clone() {
-            let listed = &self.owner(node).target.description().launch.crash;
+            let listed = crash_strings(&self.owner(node).target);
             if listed.is_empty() {
                 continue;
             }

@@ -97,9 +97,6 @@ impl Shared {
         self.read_assertions(true).await;
         drop(self.log_indexer.lock().take());
 
-        if let Err(error) = self.directory.erase_secrets() {
-            tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
-        }
         if let Some(why) = self.proxies.exhausted() {
             bail!("a connection was not forwarded: {why}");
         }

@@ -4,6 +4,7 @@
 //! the last five lines. None of them looks like an error, so we put the error line in front of
 //! them.
 
+use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -140,7 +141,11 @@ pub fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
 }
 
 fn end_of(log: &Path, part: Range<u64>, limit: u64) -> std::io::Result<String> {
-    let mut file = nofollow::open(log, Access::Read)?;
+    read_end(nofollow::open(log, Access::Read)?, part, limit)
+}
+
+/// Returns the last `limit` bytes of a part of an open file.
+pub(crate) fn read_end(mut file: File, part: Range<u64>, limit: u64) -> std::io::Result<String> {
     let end = part.end.min(file.metadata()?.len());
     let start = part.start.max(end.saturating_sub(limit));
     file.seek(SeekFrom::Start(start))?;
@@ -152,7 +157,8 @@ fn end_of(log: &Path, part: Range<u64>, limit: u64) -> std::io::Result<String> {
 /// Returns whether `text` appears in the last 16 MiB of either log in a node's `directory`.
 pub fn contains(directory: &Path, text: &str) -> bool {
     let logs = LOGS.map(|log| tail(&directory.join(log), 16 << 20));
-    logs.iter().flatten().any(|log| log.contains(text))
+    let text = secret::masked(text);
+    logs.iter().flatten().any(|log| log.contains(&text))
 }
 
 #[cfg(test)]

@@ -10,12 +10,15 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::log_cap::Cap;
+use splitbrain_results::nofollow::{self, Access};
 use splitbrain_results::secret;
-use splitbrain_targets::{Child, Launcher, Target, Topology};
+use splitbrain_targets::{Child, LOGS, Launcher, Target, Topology};
 
-use super::handle::{PreparedProcess, Process, ProcessError, ProcessSpec, Processes, Purpose};
+use super::handle::{Process, ProcessError, ProcessSpec, Processes, Purpose};
+use super::output::Capture;
 use crate::host::ExitStatus;
-use crate::host::log_tail::tail;
+use crate::host::log_tail::read_end;
 
 /// We read at most this many bytes from the end of a command's output.
 const OUTPUT_MAX: u64 = 64 << 20;
@@ -73,14 +76,14 @@ impl Commands {
         &self.processes
     }
 
-    async fn prepare(
+    fn spec(
         &self,
         argv: &[String],
         cwd: &Path,
         [stdout, stderr]: [&Path; 2],
-    ) -> anyhow::Result<PreparedProcess> {
+    ) -> anyhow::Result<ProcessSpec> {
         let (program, args) = argv.split_first().context("there is no command to run")?;
-        let spec = ProcessSpec {
+        Ok(ProcessSpec {
             purpose: Purpose::Command,
             program: program.into(),
             args: args.to_vec(),
@@ -88,8 +91,21 @@ impl Commands {
             cwd: cwd.into(),
             stdout: stdout.into(),
             stderr: stderr.into(),
-        };
-        Ok(self.processes.prepare(spec).await?)
+        })
+    }
+
+    /// Runs a command whose output is a node's, such as `docker logs`, until it exits. `folder` is
+    /// that node's directory.
+    pub(crate) async fn run_as_log(
+        &self,
+        argv: &[String],
+        folder: &Path,
+        limit: Duration,
+    ) -> anyhow::Result<()> {
+        let cwd = std::env::current_dir().context("the working directory is gone")?;
+        let [stdout, stderr] = LOGS.map(|log| folder.join(log));
+        let process = self.processes.spawn(self.spec(argv, &cwd, [&stdout, &stderr])?).await?;
+        Ok(process.wait(limit).await.map(drop)?)
     }
 
     /// Implements [`Host::set_cleanup`](crate::host::Host::set_cleanup) on this machine.
@@ -109,9 +125,8 @@ impl Commands {
 
         let Some(line) = line else { return Ok(()) };
         let cwd = std::env::current_dir().context("the working directory is gone")?;
-        let prepared =
-            self.prepare(&target.argv(line, node, topology)?, &cwd, [&log, &log]).await?;
-        let process = prepared.defer().await?;
+        let spec = self.spec(&target.argv(line, node, topology)?, &cwd, [&log, &log])?;
+        let process = self.processes.prepare(spec).await?.defer().await?;
         self.cleanups.lock().insert(node, process);
         Ok(())
     }
@@ -121,8 +136,7 @@ impl Commands {
         self.run_in_task(argv, limit, Stderr::Discarded).await
     }
 
-    /// Runs a command in its own task, so that we enforce its timeout and remove its files even if
-    /// the caller is cancelled.
+    /// Runs a command in its own task, so that we enforce its timeout even if the caller is cancelled.
     async fn run_in_task(
         &self,
         argv: &[String],
@@ -150,15 +164,25 @@ impl Commands {
             Stderr::Discarded => log.with_extension("stderr"),
         };
 
-        let process = self.prepare(argv, &cwd, [&log, &error_log]).await?.run().await?;
+        let spec = self.spec(argv, &cwd, [&log, &error_log])?;
+        let prepared = self.processes.prepare_with(spec, Capture::verbatim(Cap::last(OUTPUT_MAX)));
+        let prepared = prepared.await?;
+
+        // Callers parse the output, so we can't mask it. Instead, its files lose their names before
+        // the command runs.
+        let file = nofollow::open(&log, Access::Read);
+        for path in [&log, &error_log] {
+            nofollow::remove(path).with_context(|| format!("cannot remove {}", path.display()))?;
+        }
+
+        let process = prepared.run().await?;
         let exit = process.wait(limit).await;
         if exit.is_err() {
             process.kill().await.ok();
         }
 
-        let printed = tail(&log, OUTPUT_MAX).unwrap_or_default();
-        std::fs::remove_file(&log).ok();
-        std::fs::remove_file(&error_log).ok();
+        let printed =
+            file.and_then(|file| read_end(file, 0..u64::MAX, OUTPUT_MAX)).unwrap_or_default();
         let output = printed.trim().to_string();
 
         match exit {
@@ -194,7 +218,7 @@ impl Launcher for Commands {
         directory: &Path,
         log: &Path,
     ) -> anyhow::Result<Box<dyn Child>> {
-        Ok(Box::new(self.prepare(argv, directory, [log, log]).await?.run().await?))
+        Ok(Box::new(self.processes.spawn(self.spec(argv, directory, [log, log])?).await?))
     }
 }
 

@@ -16,7 +16,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io::{self, BufRead as _, BufReader, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -34,10 +34,11 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use splitbrain_results::log_cap::CappedLog;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::lifeline::Lifeline;
-use super::output::OutputPipe;
+use super::output::Capture;
 
 /// The private directory that holds the socket, inside this process's directory.
 pub(crate) const CONTROL: &str = "control";
@@ -66,6 +67,8 @@ pub struct Invocation {
     pub directory: PathBuf,
     /// The file that gets a copy of the command's output.
     pub output: PathBuf,
+    /// How to save that copy.
+    pub capture: Capture,
 }
 
 pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
@@ -115,9 +118,8 @@ fn execute(mut connection: &UnixStream) -> anyhow::Result<()> {
     let mut requests = BufReader::new(connection.try_clone()?).lines();
     let invocation: Invocation = serde_json::from_str(&requests.next().context("no request")??)?;
 
-    let file = File::options().create(true).append(true).open(&invocation.output)?;
-    let copies = Copies { file, prefix: format!("{}: ", invocation.name), line: Vec::new() };
-    let (output, mut writer) = OutputPipe::open(copies)?;
+    let copies = |file| Copies { file, prefix: format!("{}: ", invocation.name), line: Vec::new() };
+    let (output, mut writer) = invocation.capture.open_through(&invocation.output, copies)?;
 
     let spawned = spawn(&invocation, &writer);
     writeln!(connection, "{}", serde_json::json!(spawned.as_ref().ok().map(Child::id))).ok();
@@ -181,7 +183,7 @@ fn supervise(
 
 /// Writes a command's output to its own file, and line by line to the log that all commands share.
 struct Copies {
-    file: File,
+    file: CappedLog,
     prefix: String,
     line: Vec<u8>,
 }

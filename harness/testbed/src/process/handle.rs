@@ -16,11 +16,13 @@ use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_record::ExitCause;
+use splitbrain_results::log_cap::Cap;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::message::ReaperCall;
 pub use super::message::{ProcessSpec, Purpose};
+use super::output::Capture;
 use super::reaper;
 use super::reaper_client::{Connection, ProcessState};
 use super::stopping::StopRequest;
@@ -137,8 +139,18 @@ impl Processes {
     ///
     /// [`ProcessError::Refused`] if the working directory or a log file cannot be opened.
     pub async fn prepare(&self, spec: ProcessSpec) -> Result<PreparedProcess, ProcessError> {
+        self.prepare_with(spec, Capture::masked(Cap::for_log())).await
+    }
+
+    /// Like [`Processes::prepare`], for output that is not an ordinary log.
+    pub(crate) async fn prepare_with(
+        &self,
+        spec: ProcessSpec,
+        capture: Capture,
+    ) -> Result<PreparedProcess, ProcessError> {
         let purpose = spec.purpose;
-        let pid = self.connection.call(purpose, "start", ReaperCall::Prepare(spec.clone())).await?;
+        let call = ReaperCall::Prepare(spec.clone(), capture);
+        let pid = self.connection.call(purpose, "start", call).await?;
         let watched = self.connection.watch(pid).ok_or_else(|| ProcessError::Refused {
             purpose,
             operation: "start",

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 
+use super::output::Capture;
 use super::stopping::StopRequest;
 use crate::host::ExitStatus;
 use crate::linux::process_table::Root;
@@ -15,7 +16,7 @@ use crate::linux::process_table::Root;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ReaperCall {
     /// Fork a process that waits for [`ReaperCall::Run`].
-    Prepare(ProcessSpec),
+    Prepare(ProcessSpec, Capture),
     /// Let a prepared process exec its program.
     Run { pid: u32 },
     /// Run a prepared process when the reaper shuts down.

@@ -22,3 +22,4 @@ pub(crate) mod wrapper;
 pub use self::command::{Commands, TimedOut};
 pub use self::command_host::Invocation;
 pub use self::handle::{Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper};
+pub use self::output::Capture;

@@ -30,13 +30,12 @@ use nix::sys::signal::{SigSet, Signal, kill, killpg};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, setsid};
-use splitbrain_results::nofollow::{self, Access};
 use splitbrain_tracer as tracer;
 use splitbrain_tracer::channel::{Message, NumberedCall, frame};
 
 use super::lifeline::Lifeline;
 use super::message::{ProcessSpec, ReaperCall, Report};
-use super::output::OutputPipe;
+use super::output::{Capture, OutputPipe};
 use super::stopping::StopRequest;
 use super::{command_host, launch, wrapper};
 use crate::host::ExitStatus;
@@ -206,7 +205,7 @@ impl Supervisor {
         NumberedCall { number, call }: NumberedCall<ReaperCall>,
     ) -> io::Result<()> {
         let result = match call {
-            ReaperCall::Prepare(spec) => self.prepare(&spec),
+            ReaperCall::Prepare(spec, capture) => self.prepare(&spec, &capture),
             ReaperCall::Run { pid } => self.run(pid),
             ReaperCall::Defer { pid } => self.defer(pid),
             ReaperCall::Signal { pid, signal } => self.signal(pid, signal),
@@ -217,10 +216,10 @@ impl Supervisor {
     }
 
     /// Forks a launcher for the process, and starts tracking it.
-    fn prepare(&mut self, spec: &ProcessSpec) -> anyhow::Result<u32> {
+    fn prepare(&mut self, spec: &ProcessSpec, capture: &Capture) -> anyhow::Result<u32> {
         let (release, theirs) = UnixStream::pair().context("make a socket")?;
         let since = SystemTime::now();
-        let (pid, output) = spawn_launcher(spec, theirs)?;
+        let (pid, output) = spawn_launcher(spec, capture, theirs)?;
 
         let child = Child {
             root: spec.root(pid, std::process::id()),
@@ -453,15 +452,16 @@ impl Supervisor {
 /// waits for a byte on `release`.
 fn spawn_launcher(
     spec: &ProcessSpec,
+    capture: &Capture,
     release: UnixStream,
 ) -> anyhow::Result<(u32, Vec<OutputPipe>)> {
     // With one log, both streams share a pipe, which keeps their lines in order.
     let mut pipes = Vec::new();
-    let stdout = open_log(&spec.stdout, &mut pipes)?;
+    let stdout = open_log(&spec.stdout, capture, &mut pipes)?;
     let stderr = if spec.stderr == spec.stdout {
         stdout.try_clone().context("share a pipe")?
     } else {
-        open_log(&spec.stderr, &mut pipes)?
+        open_log(&spec.stderr, capture, &mut pipes)?
     };
 
     // This is the running executable, even if its file has been replaced.
@@ -535,9 +535,12 @@ fn group_is_empty(group: u32) -> bool {
 }
 
 /// Adds a pipe that leads to a log, and returns the writing end for the process.
-fn open_log(path: &Path, pipes: &mut Vec<OutputPipe>) -> anyhow::Result<PipeWriter> {
-    let opened = nofollow::open(path, Access::Append).and_then(OutputPipe::open);
-    let (pipe, writer) = opened.with_context(|| format!("open {}", path.display()))?;
+fn open_log(
+    path: &Path,
+    capture: &Capture,
+    pipes: &mut Vec<OutputPipe>,
+) -> anyhow::Result<PipeWriter> {
+    let (pipe, writer) = capture.open(path).with_context(|| format!("open {}", path.display()))?;
     pipes.push(pipe);
     Ok(writer)
 }

@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use splitbrain_judge::ongoing;
 use splitbrain_record::Event;
+use splitbrain_results::log_cap;
+use splitbrain_targets::Target;
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::cluster::logged_crashes::LogPositions;
+use splitbrain_testbed::cluster::logged_crashes::{LogPositions, keep_reports};
 use splitbrain_testbed::events::EventLog;
 use tokio::time::sleep;
 
@@ -21,6 +23,14 @@ use crate::suite::plan::PlannedRun;
 
 /// How often we look for `crash` strings, and how long we then give the rest of the report.
 const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Keeps the cap on the logs from dropping a line that [`record_crash_lines`] looks for.
+pub(crate) fn keep_crash_lines(plan: &PlannedRun, target: &Target) {
+    keep_reports(target);
+    let recognized = recognized_bugs(plan, target.description());
+    let texts = plan.known.iter().chain(&recognized).filter_map(|bug| bug.log.as_deref());
+    texts.for_each(log_cap::keep_lines_with);
+}
 
 /// Records each crash as soon as a node logs it.
 pub(crate) async fn watch_logs(run: &Run<'_>) -> Infallible {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ProcessChange};
-use splitbrain_results::nofollow::{self, Access};
+use splitbrain_results::log_cap::Cap;
 use splitbrain_targets::description::Kubernetes;
 use splitbrain_targets::{LOGS, Topology};
 use tokio::sync::{Notify, watch};
@@ -30,6 +30,7 @@ use super::survey::Found;
 use crate::clock::micros;
 use crate::events::EventLog;
 use crate::host::container::{Connection, text_of};
+use crate::process::Capture;
 use crate::process::handle::{Exit, Purpose};
 
 /// The store's process ID in its container.
@@ -225,8 +226,8 @@ impl Container {
         // Skip the first container's old log lines, which predate the run.
         let mut tail = if self.start == 1 { "--tail=0" } else { "--tail=-1" };
         loop {
-            let mut log =
-                nofollow::open(&topology.nodes[&self.node].folder.join(LOGS[0]), Access::Append)?;
+            let path = topology.nodes[&self.node].folder.join(LOGS[0]);
+            let (pipe, mut log) = Capture::masked(Cap::for_log()).open(&path)?;
             let Stream { leash: _leash, mut output, .. } = kubectl.stream(&[
                 "logs",
                 &self.pod,
@@ -236,6 +237,7 @@ impl Container {
                 tail,
             ])?;
             spawn_blocking(move || io::copy(&mut output, &mut log)).await??;
+            pipe.drain();
 
             if self.exits_within(PATIENCE / 3).await {
                 return Ok(());

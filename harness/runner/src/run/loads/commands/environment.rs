@@ -6,15 +6,16 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Execution, NetworkPath};
+use splitbrain_results::log_cap::Cap;
 use splitbrain_targets::template::{self, require_environment};
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::assertions::files;
 use splitbrain_testbed::cluster::Place;
-use splitbrain_testbed::process::Invocation;
+use splitbrain_testbed::process::{Capture, Invocation};
 use splitbrain_workloads::CommandsSpec;
 
 use super::junit;
-use crate::run::loads::commands::files::OUTPUT;
+use crate::run::loads::commands::files::{KEPT, OUTPUT};
 use crate::run::shared::workload::Workload;
 use crate::suite::template::TestCommand;
 
@@ -92,7 +93,9 @@ impl Environment {
             .file
             .as_ref()
             .map_or_else(|| self.line.clone(), |file| vec![file.display().to_string()]);
-        Invocation { name: command.name.clone(), argv, env, directory, output: own.join(OUTPUT) }
+        let capture = Capture::masked(Cap::last(KEPT));
+        let output = own.join(OUTPUT);
+        Invocation { name: command.name.clone(), argv, env, directory, output, capture }
     }
 
     /// Returns advice for the user on how commands can reach the store.

@@ -1,4 +1,4 @@
-//! Follows each execution's files, reading its assertions and capping its output size.
+//! Follows each execution's files, reading its assertions and its last output.
 
 use crate::run::shared::output::last_lines;
 
@@ -21,7 +21,7 @@ use tokio::task::spawn_blocking;
 pub(super) const OUTPUT: &str = "output.log";
 
 /// How many trailing bytes we keep from each file.
-const KEPT: u64 = 256 << 10;
+pub(super) const KEPT: u64 = 256 << 10;
 
 /// The polling interval, which also limits how accurate an assertion's timestamp is.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -109,8 +109,6 @@ impl CommandFiles {
         let read = move || {
             for files in executions {
                 assertions.read(&mut files.assertions.lock(), files.reporter, writer);
-                // If the file system cannot do this, the output is still trimmed at the end.
-                logs::free_start(&files.directory.join(OUTPUT), KEPT).ok();
             }
         };
         spawn_blocking(read).await.expect("reading does not panic");

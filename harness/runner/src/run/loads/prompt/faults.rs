@@ -8,7 +8,6 @@ use splitbrain_faults::schedule::{End, PlannedFault, Schedule, Start};
 use splitbrain_faults::{AnyFault, Injection};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Effect, Event, FaultId, FaultKind, FaultRecord, FaultStep};
-use splitbrain_results::directory::write;
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::events::Subscription;
 use tokio::time::Instant;
@@ -16,7 +15,6 @@ use tokio::time::Instant;
 use super::command::Reply;
 use crate::run::shared::injection::record_ended_faults;
 use crate::run::shared::workload::Workload;
-use crate::suite;
 use crate::suite::plan::PlannedRun;
 
 /// A fault lasts until `heal`, but no longer than this.
@@ -90,7 +88,7 @@ impl<'a> Faults<'a> {
         let plan = PlannedRun { duration, faults: self.planned, ..self.workload.plan.clone() };
 
         let header = ["the faults that were given to `splitbrain cluster up`".to_string()];
-        write(&self.workload.directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))
+        self.workload.directory.write_plan(&plan.to_suite(&plan.name), &header)
     }
 
     /// Sets each active fault's duration to how long it has lasted so far.
