@@ -62,6 +62,37 @@ fn archive_name() -> String {
     format!("splitbrain-{}-unknown-linux-gnu.tar.gz", std::env::consts::ARCH)
 }
 
+const ACTION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/.github/actions/splitbrain");
+
+fn action_steps() -> Vec<Value> {
+    let action = fs::read_to_string(format!("{ACTION}/action.yml")).unwrap();
+    let action: Value = serde_yaml::from_str(&action).unwrap();
+    action["runs"]["steps"].as_sequence().unwrap().clone()
+}
+
+/// Runs the action's steps for a job that failed in `workspace`, and unpacks the one file that they
+/// upload into a new directory.
+pub(crate) fn unpacked_artifact(workspace: &Path) -> tempfile::TempDir {
+    let [temporary, download] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let programs = Path::new(program::PATH).parent().unwrap();
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+
+    for step in action_steps().iter().filter(|step| step["if"] == "failure() || cancelled()") {
+        let mut command = Command::new("bash");
+        command.current_dir(workspace).env("PATH", &path);
+        command.env("GITHUB_ACTION_PATH", ACTION).env("RUNNER_TEMP", temporary.path());
+        match step["with"]["path"].as_str() {
+            None => command.args(["-ec", step["run"].as_str().unwrap()]),
+            Some(uploaded) => {
+                let uploaded = uploaded.replace("${{ runner.temp }}", "$RUNNER_TEMP");
+                command.args(["-c", &format!("tar -xf {uploaded} -C \"$0\"")]).arg(download.path())
+            }
+        };
+        program::assert_ends(&mut command, 0, &[]);
+    }
+    download
+}
+
 /// A simulated CI runner with a checked-out repository.
 struct Runner {
     directory: tempfile::TempDir,
@@ -110,9 +141,6 @@ impl Runner {
 
     /// Runs the action's shell steps until one fails. Returns the exit code and the output.
     fn run_action(&mut self, command: &str) -> (i32, String) {
-        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/.github/actions/splitbrain");
-        let action = fs::read_to_string(format!("{directory}/action.yml")).unwrap();
-        let action: Value = serde_yaml::from_str(&action).unwrap();
         let evaluate = |expression: &Value| match expression.as_str().unwrap() {
             "${{ github.action_repository }}" => "owner/splitbrain",
             "${{ github.action_ref }}" => "v0.1.0",
@@ -123,10 +151,10 @@ impl Runner {
 
         let home = self.directory.path().to_path_buf();
         let mut log = String::new();
-        for step in action["runs"]["steps"].as_sequence().unwrap() {
+        for step in action_steps().iter().filter(|step| step["if"].is_null()) {
             let Some(script) = step["run"].as_str() else { continue };
             let mut shell = self.shell(&["-e"], &format!("echo $$ >step.pid\n{script}"));
-            shell.env("GITHUB_ACTION_PATH", directory).env("RUNNER_TEMP", &home);
+            shell.env("GITHUB_ACTION_PATH", ACTION).env("RUNNER_TEMP", &home);
             shell.env("GITHUB_SERVER_URL", format!("file://{}", home.display()));
             shell.env("GITHUB_PATH", "path").env("GITHUB_STEP_SUMMARY", "summary");
             // On a hosted runner the action changes a system setting, and this test may itself be
@@ -169,6 +197,18 @@ fn the_github_action_exits_with_the_verdict_and_writes_a_summary() {
         assert_eq!(code, expected_code, "{suite}\n{log}");
         assert!(runner.results().len() <= 1, "the suite was retried\n{log}");
 
+        // The runner must ignore commands in Splitbrain's output, but obey its annotations.
+        let (_, rest) = log.split_once("::stop-commands::").expect(&log);
+        let (token, rest) = rest.split_once('\n').unwrap();
+        let (quoted, _) = rest.split_once(&format!("\n::{token}::\n")).expect(&log);
+        assert!(
+            quoted.contains(["PASS", "FAIL", "", "UNDECIDED", "error"][code as usize]),
+            "{log}"
+        );
+        let (_, last) = log.rsplit_once("::stop-commands::").unwrap();
+        let (_, obeyed) = last.split_once("::\n").expect(&log);
+        assert!(code != 1 || obeyed.contains("::error"), "{log}");
+
         let summary = runner.read("summary");
         let expected =
             ["**PASS** ", "**FAIL** ", "", "**UNDECIDED** ", "Splitbrain exited with code 4"];
@@ -194,6 +234,28 @@ fn the_github_action_summarizes_a_search() {
     let verdict = |line: &str| verdicts.iter().find(|(word, _)| line.starts_with(word));
     assert_eq!(report.lines().rev().find_map(verdict).map(|(_, code)| *code), Some(code), "{log}");
     assert!(!report.is_empty() && runner.read("summary").contains(report.trim()), "{log}");
+}
+
+#[test]
+fn a_failed_crash_image_replays_from_the_artifact() {
+    needs!(Fuse, Namespaces);
+    let workspace = tempfile::tempdir().unwrap();
+
+    // The check only fails on an image that has kept all that a plain upload would lose or reject.
+    let setup = r#"cd {data}; echo old >.settings; mkdir empty; : >'a:b "<*>'; chmod 750 a:b*"#;
+    let check = r#"cd {data}; test -d empty && test -x 'a:b "<*>' && test -e .settings || exit 0; test -s .settings"#;
+    let mut search = program::command();
+    search.current_dir(&workspace).args(["explore", "--first", "--setup", setup, "--check", check]);
+    search.args(["--write", "sed -i s/old/new/ {data}/.settings"]);
+    let screen = program::assert_ends(&mut search, 1, &[]);
+
+    let download = unpacked_artifact(workspace.path());
+    fs::remove_dir_all(workspace.path().join("runs")).unwrap();
+    fs::rename(download.path().join("runs"), workspace.path().join("runs")).unwrap();
+
+    let page = screen.split(' ').find(|word| word.ends_with("finding.md")).unwrap();
+    let image = Path::new(page).parent().unwrap().display();
+    program::ends(workspace.path(), &format!("replay {image}"), 1, &["`.settings` is empty"]);
 }
 
 #[test]
@@ -281,6 +343,11 @@ fn the_gitlab_job_exits_with_the_verdict_and_writes_a_junit_report() {
         let report = runner.read(job["artifacts"]["reports"]["junit"].as_str().unwrap());
         assert_eq!(report.contains("<failure"), code == 1, "{report}");
         assert_eq!(report.is_empty(), code == 4, "{report}");
+
+        let uploaded = job["artifacts"]["paths"][0].as_str().unwrap();
+        let mut list = runner.shell(&[], &format!("tar -tf {uploaded}"));
+        let files = String::from_utf8(list.output().unwrap().stdout).unwrap();
+        assert_eq!(files.contains("/a/plan.yaml"), code == 1, "{files}");
     }
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The steps of the action in this directory: action.sh install | allow-namespaces | test
+# The steps of the action in this directory: action.sh install | allow-namespaces | test | pack
 # action.yml passes its inputs in environment variables. harness/tests/ci.rs runs this script.
 set -euo pipefail
 
@@ -58,6 +58,17 @@ refuse_other_directory() {
   done
 }
 
+# Runs a command whose output may quote the store, so the runner must not obey a line such as `::error::`. The
+# runner reads stdout and stderr separately, so only one stream keeps the output between our two lines.
+as_plain_text() {
+  local token status=0
+  token=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')
+  echo "::stop-commands::$token"
+  "$@" 2>&1 || status=$?
+  printf '\n::%s::\n' "$token"
+  return "$status"
+}
+
 # Sets `code`. If the job is cancelled, Splitbrain is told to stop, so that it still writes its report.
 run_splitbrain() {
   # A command that cannot start would leave the link to earlier results.
@@ -74,30 +85,44 @@ run_splitbrain() {
   wait "$pid" || code=$?
 }
 
+# Prints a file as a code block, in a fence that is longer than any run of backticks in it.
+fenced() {
+  local fence='```'
+  while grep --quiet --no-messages --fixed-strings "$fence" "$1"; do fence+='`'; done
+  printf '%s\n' "${fence}text" "$(cat "$1")" "$fence"
+}
+
 summarize() {
   if [ ! -e runs/latest ]; then
     echo "Splitbrain exited with code $code, and left no results in \`runs/\`. The log says why."
   elif [ "${words[0]}" = run ]; then
     splitbrain report runs/latest --format markdown
   else
-    printf '%s\n' '```text' "$(cat runs/latest/report.txt)" '```'
-  fi
+    fenced runs/latest/report.txt
+  fi >>"$GITHUB_STEP_SUMMARY"
 }
 
 test_store() {
   split "$COMMAND"
   refuse_other_directory
-  run_splitbrain
+  as_plain_text run_splitbrain
 
   # An error in the summary must not replace the verdict.
-  summarize >>"$GITHUB_STEP_SUMMARY" || true
+  as_plain_text summarize || true
   [ ! -e runs/latest ] || splitbrain report runs/latest --format github || true
   exit "$code"
+}
+
+pack() {
+  local archive=$RUNNER_TEMP/splitbrain-runs.tar
+  rm -f "$archive"
+  [ ! -d runs ] || as_plain_text splitbrain archive "$archive"
 }
 
 case $* in
   install) install ;;
   allow-namespaces) allow_namespaces ;;
   test) test_store ;;
-  *) echo "usage: action.sh install | allow-namespaces | test" >&2 && exit 2 ;;
+  pack) pack ;;
+  *) echo "usage: action.sh install | allow-namespaces | test | pack" >&2 && exit 2 ;;
 esac

@@ -30,10 +30,16 @@ runs:
       run: exec "$GITHUB_ACTION_PATH/action.sh" test
       env:
         COMMAND: ${{ inputs.command }}
+    # An upload of the directory would lose hidden files, empty directories and modes, and would include the
+    # files that may hold a secret.
+    - name: Pack the runs
+      if: failure() || cancelled()
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/action.sh" pack'
     - name: Upload the runs
       if: failure() || cancelled()
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}
-        path: runs/
+        path: ${{ runner.temp }}/splitbrain-runs.tar
         if-no-files-found: ignore
