@@ -57,7 +57,7 @@ fn a_register_history_with_repeated_values_gets_a_confirmed_counterexample() {
       workload    register, 3 clients
       operations  read 1 ok, 0 failed, 0 unknown; write 3 ok, 0 failed, 0 unknown
       format      knossos
-      times       none in the file; each line counts as 0.001 s
+      times       none in a known unit; each line counts as 0.001 s
 
     CHECKERS
       linearizable  fail     1 stale read
@@ -95,7 +95,7 @@ fn a_key_value_history_is_judged_by_its_model() {
       model       key-value
       format      porcupine-kv
       operations  3
-      times       none in the file; each line counts as 0.001 s
+      times       none in a known unit; each line counts as 0.001 s
 
     COUNTEREXAMPLE  proven by 3 operations of 3
 
@@ -135,7 +135,7 @@ fn the_report_mentions_an_index_that_does_not_order_the_events() {
       operations  transaction 2 ok, 0 failed, 0 unknown
       format      jepsen-edn
       order       by line, not by :index: several events have the :index 1
-      times       none in the file; each line counts as 0.001 s
+      times       none in a known unit; each line counts as 0.001 s
 
     CHECKERS
       list          pass     found a valid order of 2 appends and 2 reads of 1 list, key by key

@@ -21,9 +21,9 @@ use super::{
 };
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply};
 
-/// The maximum line length in bytes, which bounds memory use for damaged files. A list with a
-/// million elements needs about half this much.
-pub const LINE_MAX: usize = 16 << 20;
+/// The maximum length of one event in bytes, in any format. This bounds memory use for damaged
+/// files. A set of a million UUIDs needs 39 MB.
+pub const LINE_MAX: usize = 64 << 20;
 
 /// Writes a history, event by event.
 pub struct Writer<W: Write> {
@@ -170,6 +170,9 @@ pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
         }
 
         reader.line = number;
+        if bytes.trim_ascii().is_empty() {
+            continue;
+        }
         match parse::<AnyLine>(&bytes, number) {
             Ok(event) => reader.add_line(event).map_err(|error| error.at(number, &bytes))?,
             // The writer writes whole lines, so a last line without a line feed is truncated.

@@ -17,6 +17,19 @@ pub(crate) const DEPTH_MAX: usize = 64;
 /// arena for each event.
 const PARTS: usize = 16;
 
+/// The number of parts after which an event counts as large. Its collections then start empty.
+const LARGE: usize = 10_000;
+
+/// The maximum number of items in one event's collections, at any depth. Two bytes of input can be an
+/// item, which takes many more in memory.
+pub(crate) const ITEMS_MAX: usize = 4_000_000;
+
+/// Returns the error for an event with more than [`ITEMS_MAX`] items.
+#[cold]
+pub(crate) fn too_many_items<T>(at: usize) -> ParseResult<T> {
+    malformed(at, format!("one event has more than {ITEMS_MAX} items"))
+}
+
 /// An EDN value. It borrows from the input or from an arena, so parsing doesn't have to allocate
 /// each value separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -226,13 +239,15 @@ pub(crate) struct Parser<'b> {
     arena: &'b Bump,
     /// The current nesting depth.
     depth: usize,
+    /// The number of items that we've put into collections.
+    items: usize,
     /// Whether the parser hit the block's end, in which case more input could change the result.
     hit_end: bool,
 }
 
 impl<'b> Parser<'b> {
     pub(crate) fn new(bytes: &'b [u8], arena: &'b Bump) -> Self {
-        Parser { bytes, at: 0, arena, depth: 0, hit_end: false }
+        Parser { bytes, at: 0, arena, depth: 0, items: 0, hit_end: false }
     }
 
     pub(crate) fn arena(&self) -> &'b Bump {
@@ -332,10 +347,10 @@ impl<'b> Parser<'b> {
             Some(b'[') => Ok(Edn::Sequence(self.forms(b']')?)),
             Some(b'(') => Ok(Edn::Sequence(self.forms(b')')?)),
             Some(b'{') => {
-                let mut entries = BumpVec::with_capacity_in(PARTS, self.arena);
+                let mut entries = self.collection();
                 self.entries(Parser::form, |parser, key| {
                     entries.push((key, parser.form()?));
-                    Ok(())
+                    parser.count_item()
                 })?;
                 entries.sort_unstable();
                 Ok(Edn::Map(entries.into_bump_slice()))
@@ -429,17 +444,30 @@ impl<'b> Parser<'b> {
         Ok(next == closing)
     }
 
+    /// Returns an empty collection in the arena.
+    #[inline]
+    fn collection<T>(&self) -> BumpVec<'b, T> {
+        BumpVec::with_capacity_in(if self.items < LARGE { PARTS } else { 0 }, self.arena)
+    }
+
+    #[inline]
+    fn count_item(&mut self) -> ParseResult<()> {
+        self.items += 1;
+        if self.items > ITEMS_MAX { too_many_items(self.at) } else { Ok(()) }
+    }
+
     /// Parses the sequence that starts at the next byte.
     fn forms(&mut self, closing: u8) -> ParseResult<&'b mut [Edn<'b>]> {
         let opened = self.at;
         self.at += 1;
-        let mut forms = BumpVec::with_capacity_in(PARTS, self.arena);
+        let mut forms = self.collection();
         while !self.is_closed(closing, opened)? {
             // In a large file, most forms are numbers in lists, so try that first.
             match self.number() {
                 Some(number) => forms.push(Edn::Int(number)),
                 None => forms.push(self.form()?),
             }
+            self.count_item()?;
         }
         Ok(forms.into_bump_slice_mut())
     }

@@ -96,6 +96,7 @@ fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryErr
         }
         // Our header begins with the format version, under the key "history".
         Some(_) => Ok(Format::Jsonl),
+        None if is_own_header(first_line(start)) => Ok(Format::Jsonl),
         None if contains(members, b"\"process\"") || contains(members, b"\"type\"") => {
             Ok(Format::JepsenJson)
         }
@@ -106,6 +107,21 @@ fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryErr
             Err(HistoryError::unknown_format(found).with_help(help))
         }
     }
+}
+
+/// Returns whether a line is our header with its keys in another order, as `jq -S` leaves it.
+fn is_own_header(line: &[u8]) -> bool {
+    let object: serde_json::Value = serde_json::from_slice(line).unwrap_or_default();
+    object["history"].is_u64() && object["workload"] != serde_json::Value::Null
+}
+
+/// Fails for a file with the byte order mark of UTF-16, which Windows PowerShell's `>` writes.
+pub(super) fn reject_utf_16(start: &[u8]) -> Result<(), HistoryError> {
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = start {
+        let help = "save it as UTF-8, or convert it with `iconv -f UTF-16 -t UTF-8`";
+        return Err(HistoryError::unknown_format("text in UTF-16").with_help(help));
+    }
+    Ok(())
 }
 
 /// If the first member is named "history", returns the text starting at its value.

@@ -7,7 +7,7 @@
 use std::io::{BufRead, Read};
 
 use bumpalo::Bump;
-use splitbrain_history::HistoryError;
+use splitbrain_history::{HistoryError, jsonl};
 
 use super::edn::{self, Edn, Notation, ParseResult, Parser};
 use super::events::shortened;
@@ -15,8 +15,8 @@ use super::fields::is_one_of;
 use super::json;
 
 /// A form's maximum size in bytes, including preceding whitespace. This bounds memory use for an
-/// unterminated form. The longest real events are transactions with a few thousand steps.
-const FORM_MAX: usize = 4 << 20;
+/// unterminated form. The longest real events are the final reads of large sets.
+const FORM_MAX: usize = jsonl::LINE_MAX;
 
 /// The minimum read size, chosen to fit into a core's cache.
 const BLOCK: usize = 1 << 17;
@@ -517,7 +517,8 @@ impl<R: BufRead> Buffer<R> {
     fn read_more(&mut self) -> Result<(), HistoryError> {
         self.bytes.drain(..self.begin);
         self.begin = 0;
-        let wanted = self.bytes.len().clamp(self.block, FORM_MAX);
+        let room = (FORM_MAX + 1).saturating_sub(self.bytes.len());
+        let wanted = self.bytes.len().min(room).max(self.block);
         let count = self.input.by_ref().take(wanted as u64).read_to_end(&mut self.bytes)?;
         self.is_exhausted = count < wanted;
         Ok(())

@@ -18,11 +18,10 @@ use std::io::{BufRead, Read};
 use bumpalo::Bump;
 use splitbrain_history::HistoryError;
 
+use splitbrain_history::jsonl::LINE_MAX;
+
 use super::edn::{self, Edn, ParseResult, Parser};
 use super::forms::{Event, Position};
-
-/// The maximum line length in bytes.
-const LINE_MAX: usize = 4 << 20;
 
 /// The logger that Jepsen writes its events to.
 const LOGGER: &[u8] = b"jepsen.util";

@@ -4,6 +4,7 @@
 //! floats. That could make different values equal, such as 18446744073709551616 and
 //! 18446744073709551617.
 
+use std::cell::Cell;
 use std::fmt;
 
 use bumpalo::Bump;
@@ -11,7 +12,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::edn::{self, DEPTH_MAX, Edn, ParseResult, SyntaxError};
+use super::edn::{self, DEPTH_MAX, Edn, ITEMS_MAX, ParseResult, SyntaxError};
 use super::forms::{Event, Form};
 
 /// The limit up to which an `f64` represents every integer exactly.
@@ -49,11 +50,13 @@ pub(crate) struct Parser<'a> {
     pub(crate) at: usize,
     /// Whether the parser hit the block's end, in which case more input could change the result.
     pub(crate) hit_end: bool,
+    /// The number of items that we've put into collections.
+    items: Cell<usize>,
 }
 
 impl<'a> Parser<'a> {
     pub(crate) fn new(bytes: &'a [u8], arena: &'a Bump) -> Self {
-        Parser { bytes, arena, at: 0, hit_end: false }
+        Parser { bytes, arena, at: 0, hit_end: false, items: Cell::new(0) }
     }
 
     /// Skips whitespace and the commas between events. Returns the next byte without consuming it.
@@ -155,11 +158,14 @@ impl<'a> Parser<'a> {
             b'f' => Edn::Bool(false),
             b'"' => Edn::Text(self.string(raw)?),
             b'[' => {
-                let items = self.parse::<Vec<&RawValue>>(raw)?.into_iter().map(part);
+                let items = self.parse::<Vec<&RawValue>>(raw)?;
+                self.count_items(items.len(), raw)?;
+                let items = items.into_iter().map(part);
                 Edn::Sequence(self.arena.alloc_slice_try_fill_iter(items)?)
             }
             b'{' => {
                 let members = self.parse::<Members<'a>>(raw)?.0.into_iter();
+                self.count_items(members.len(), raw)?;
                 let converted = members.map(|(name, value)| Ok((part(name)?, part(value)?)));
                 let entries =
                     self.arena.alloc_slice_try_fill_iter::<_, _, Box<SyntaxError>>(converted)?;
@@ -168,6 +174,12 @@ impl<'a> Parser<'a> {
             }
             _ => self.number(raw.get()),
         })
+    }
+
+    /// Counts the items of the collection `raw`, before we allocate them.
+    fn count_items(&self, count: usize, raw: &RawValue) -> ParseResult<()> {
+        self.items.set(self.items.get() + count);
+        if self.items.get() > ITEMS_MAX { edn::too_many_items(self.offset(raw)) } else { Ok(()) }
     }
 
     /// Converts a number. JSON has only one number type, so `1.0` equals `1`, and `1.50` equals

@@ -57,6 +57,7 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
     if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
         input.consume(BYTE_ORDER_MARK.len());
     }
+    format::reject_utf_16(input.fill_buf()?)?;
     let format = match options.format {
         Some(format) => format,
         None => format::detect(input.fill_buf()?)?,

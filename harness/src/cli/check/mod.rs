@@ -143,7 +143,9 @@ fn remark_row(remark: &Remark) -> (&'static str, String) {
         Remark::Initial(initial) => ("initial", initial),
         Remark::CutOff(place) => ("cut off", place),
         Remark::Unchecked(what) => ("unchecked", what),
-        Remark::NoTimes => ("times", "none in the file; each line counts as 0.001 s".to_string()),
+        Remark::NoTimes => {
+            ("times", "none in a known unit; each line counts as 0.001 s".to_string())
+        }
     }
 }
 

@@ -97,7 +97,12 @@ fn garbage() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 
 #[test]
 fn a_gigabyte_of_garbage_is_rejected_early_with_its_position() {
+    // A debug build parses these for several seconds before it reaches the limit.
+    let slow = ["line feeds", "an endless string", "an endless word", "an endless comment"];
     for (what, head, unit) in garbage() {
+        if slow.contains(&what) && !long_tests::are_wanted() {
+            continue;
+        }
         // Long tests try every reader; otherwise only the detected one.
         let named = Format::iter().map(Some).filter(|_| long_tests::are_wanted());
         for format in [None].into_iter().chain(named) {

@@ -213,7 +213,7 @@ fn an_endless_line_is_rejected_before_it_fills_memory() {
     let mut text = b"{\"history\":1,\"workload\":\"set\",\"nodes\":3}\n".to_vec();
     text.resize(jsonl::LINE_MAX * 2, b' ');
     let error = jsonl::read(&text[..]).unwrap_err().to_string();
-    assert!(error.contains("the line is longer than 16777216 bytes"), "{error}");
+    assert!(error.contains("the line is longer than 67108864 bytes"), "{error}");
 }
 
 proptest! {
