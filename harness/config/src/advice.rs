@@ -10,7 +10,7 @@ use super::schema::Schema;
 use super::suggest::{LISTED_MAX, one_near};
 use super::tree::{Node, Repair, Scalar, Value};
 use super::units::Time;
-use super::{Path, Problem, Step, nearest};
+use super::{Path, Problem, Step, nearest, number};
 
 /// Terms from other tools and manuals, each mapped to our own term.
 #[rustfmt::skip]
@@ -203,7 +203,8 @@ impl Advice {
         self.problem.message = failure.wrong_value();
         let node = failure.node();
         // If we expected an integer and rejected one, it must be out of range.
-        self.problem.label(match (expected, &node.value) {
+        let unquoted = node.unquoted();
+        self.problem.label(match (expected, &unquoted.as_ref().unwrap_or(node).value) {
             (Expected::Integer, Value::Scalar(Scalar::Signed(..0), _)) => {
                 "expected a whole number, zero or greater".to_string()
             }
@@ -244,7 +245,7 @@ impl Advice {
             self.help(
                 "write straight quotes, `\"` or `'`: YAML reads all others as ordinary characters",
             );
-        } else if let Some(value) = valid.correct(got) {
+        } else if let Some(value) = valid.correct(got, failure.key()) {
             self.suggest(format!("write {}", failure.written(&value)), Repair::Replace(value));
         } else if valid.is_time && got.parse::<u32>().is_ok() {
             let help = format!("add a unit: `{got}s` for seconds, `{got}ms` for milliseconds");
@@ -284,18 +285,15 @@ impl<'s> ValidValues<'s> {
     }
 
     /// Returns the valid value that `got` probably stands for, such as `5000` for `5k`.
-    fn correct(&self, got: &str) -> Option<String> {
+    fn correct(&self, got: &str, key: &str) -> Option<String> {
         if self.is_time {
             return Time::with_standard_unit(got);
         }
 
-        let unit_start = got.find(|c: char| !c.is_ascii_digit()).unwrap_or(got.len());
-        let (digits, unit) = got.split_at(unit_start);
-        if self.is_number && !digits.is_empty() && !unit.is_empty() {
-            return Some(match unit {
-                "k" | "K" => format!("{digits}000"),
-                _ => digits.to_string(),
-            });
+        if self.is_number
+            && let Some(number) = number::meant(got, key).map(|number| number.to_string())
+        {
+            return (number != got).then_some(number);
         }
 
         meant(got, &self.words).map(str::to_string)
@@ -304,7 +302,8 @@ impl<'s> ValidValues<'s> {
     /// Returns a help text that says what a valid value looks like.
     fn describe(&self, failure: &Failure<'_>) -> String {
         if self.is_time {
-            "write a number and its unit, without a sign, such as `3s`".to_string()
+            "write a number and one of the units `ms`, `s`, `m` and `h`, such as `3s` or `1m30s`"
+                .to_string()
         } else if let Some(example) = self.examples.first() {
             format!("for example, write {}", failure.written(example))
         } else if self.is_number {

@@ -202,11 +202,14 @@ impl<'t> Reader<'t> {
     }
 }
 
-/// Implements the methods that read a scalar. On failure, they report the expected type.
+/// Implements the methods that read a number or a boolean. Nothing else could be meant there, so we
+/// accept one in quotes too. On failure, they report the expected type.
 macro_rules! deserialize_scalars {
     ($expected:expr => $($method:ident)+) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            self.deserialize_any(visitor).map_err(|_| $expected.into())
+            let unquoted = self.node.unquoted();
+            let reader = Reader::new(unquoted.as_ref().unwrap_or(self.node));
+            reader.deserialize_any(visitor).map_err(|_| $expected.into())
         }
     )+};
 }

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use super::advice::{Advice, Failure, Format};
 use super::de::{self, Error, ErrorKind};
 use super::error::{DocumentError, LocatedProblem};
+use super::limits::{Limits, SEE_LIMITS, is_plan};
 use super::schema::Schema;
 use super::tree::{Entry, Node};
 use super::{Problem, Step, yaml};
@@ -18,14 +19,24 @@ use super::{Problem, Step, yaml};
 /// We stop reading after this many problems.
 const PROBLEMS_MAX: usize = 50;
 
+/// Finding and showing each problem takes a pass over the document, so a large one gets fewer: as
+/// many as it takes to pass over this many bytes.
+const PASSES_BYTES: usize = 500_000;
+
+/// A value takes about as long to read as this many bytes take to show.
+const BYTES_PER_VALUE: usize = 10;
+
+/// How often we may read the tree for each problem. Removing a bad value can cause further errors,
+/// which we don't report.
+const PASSES_PER_PROBLEM: usize = 4;
+
 /// Reads a value from YAML text. The error lists every problem, using `file` as the file name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(
     file: &str,
     text: &str,
 ) -> Result<(T, Document), DocumentError> {
     let mut document = Document::parse(file, text)?;
-    let value = document.read(&Format { schema: &Schema::generate::<T>, refine: |_, _| () });
-    document.finish(value).map(|value| (value, document))
+    document.value().map(|value| (value, document))
 }
 
 /// A YAML file, its tree, and the problems found in it so far.
@@ -37,23 +48,41 @@ pub struct Document {
     pub root: Node,
     text: String,
     problems: Vec<LocatedProblem>,
+    /// The number of problems after which we stop recording them.
+    problems_max: usize,
 }
 
 impl Document {
     /// Parses YAML text. Fails on a syntax error.
     pub fn parse(file: &str, text: &str) -> Result<Document, DocumentError> {
         // Some editors write a byte order mark.
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_string();
-        let file = file.to_string();
-        match yaml::parse(&text) {
-            Ok((root, mut problems)) => {
-                problems.truncate(PROBLEMS_MAX);
-                Ok(Document { file, root, text, problems })
-            }
-            Err(error) => {
-                Err(DocumentError { file, text, problems: vec![*error], is_incomplete: true })
-            }
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        if text.len() > Limits::for_text(text).bytes {
+            let message =
+                format!("{file} is larger than {} MiB", Limits::for_text(text).bytes >> 20);
+            return Err(DocumentError::about_file(file, message, SEE_LIMITS));
         }
+
+        let file = file.to_string();
+        let text = text.to_string();
+        let yaml::Parsed { root, size, duplicates: mut problems } = match yaml::parse(&text) {
+            Ok(parsed) => parsed,
+            Err(error) => {
+                let problems = vec![*error];
+                return Err(DocumentError { file, text, problems, is_incomplete: true });
+            }
+        };
+
+        let pass = text.len().max(size.bytes + size.values * BYTES_PER_VALUE);
+        let problems_max = (PASSES_BYTES / pass).clamp(1, PROBLEMS_MAX);
+        problems.truncate(problems_max);
+        Ok(Document { file, root, text, problems, problems_max })
+    }
+
+    /// Reads the value, in a format that has no advice of its own. The error lists every problem.
+    pub fn value<T: DeserializeOwned + JsonSchema>(&mut self) -> Result<T, DocumentError> {
+        let value = self.read(&Format { schema: &Schema::generate::<T>, refine: |_, _| () });
+        self.finish(value)
     }
 
     /// Reads as much of the value as possible. Returns `None` if too little of it is valid.
@@ -62,16 +91,17 @@ impl Document {
     /// repair the bad value if the user's intent is clear, and remove it otherwise.
     pub fn read<T: DeserializeOwned>(&mut self, format: &Format<'_>) -> Option<T> {
         let mut schema = None;
-        loop {
+        for _ in 0..self.problems_max * PASSES_PER_PROBLEM {
             let error = match de::from_tree(&self.root) {
                 Ok(value) => return Some(value),
                 Err(error) => error,
             };
             let schema = schema.get_or_insert_with(format.schema);
-            if self.problems.len() >= PROBLEMS_MAX || !self.recover(&error, schema, format) {
-                return None;
+            if !self.recover(&error, schema, format) || self.is_full() {
+                break;
             }
         }
+        None
     }
 
     /// Records an error and edits the tree to get past it. Returns whether that was possible.
@@ -158,7 +188,19 @@ impl Document {
 
     /// Records a problem.
     pub fn report(&mut self, problem: Problem) {
-        self.problems.push(self.locate(problem));
+        let is_exempt = problem.spares_plans && self.is_plan();
+        if !is_exempt && !self.is_full() {
+            self.problems.push(self.locate(problem));
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.problems.len() >= self.problems_max
+    }
+
+    /// Returns whether the document is a plan that we saved, rather than a file that a user wrote.
+    pub fn is_plan(&self) -> bool {
+        is_plan(&self.text)
     }
 
     /// Returns whether a problem was recorded.
@@ -168,7 +210,7 @@ impl Document {
 
     /// Returns the value from [`Document::read`] if no problem was recorded.
     pub fn finish<T>(&self, value: Option<T>) -> Result<T, DocumentError> {
-        let is_incomplete = value.is_none() || self.root.is_partial;
+        let is_incomplete = value.is_none() || self.root.is_partial || self.is_full();
         match value {
             Some(value) if !self.has_problems() => Ok(value),
             _ => Err(self.error_of(self.problems.clone(), is_incomplete)),

@@ -4,14 +4,20 @@
 use std::fmt;
 use std::ops::Range;
 
-use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
+use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use saphyr_parser::Span;
 use splitbrain_record::{page, units};
 
-use super::{Path, Problem};
+use super::{Invisible, Path, Problem};
 
 /// The longest label that fits next to the underlined text. Longer labels become a note below it.
 const LABEL_MAX: usize = 64;
+
+/// The longest source line that we show. A longer one was generated, and takes seconds to render.
+const LINE_MAX: usize = 10_000;
+
+/// We cut a message or a note after this many characters, because it may quote a value of any length.
+const MESSAGE_MAX: usize = 2000;
 
 /// Indents wrapped help text past the margin and its label.
 const NOTE_INDENT: &str = "             ";
@@ -46,16 +52,27 @@ impl LocatedProblem {
         let note = if is_long { Some(Level::NOTE.message(wrapped(&problem.label))) } else { None };
         let help = problem.help.as_deref().map(|help| Level::HELP.message(wrapped(help)));
 
-        let underline = AnnotationKind::Primary.span(byte_range(text, *span)).label(label);
-        let first_occurrence = first.map(|first| {
-            AnnotationKind::Context.span(byte_range(text, first)).label("given here first")
+        // The line may look right, and still be wrong.
+        let line = text.lines().nth(span.start.line().saturating_sub(1)).unwrap_or_default();
+        let invisible = Invisible::first_in(line).map(|found| {
+            Level::NOTE.message(format!("this line has {found}, which YAML reads as a letter"))
         });
-        let snippet =
-            Snippet::source(text).path(file).annotation(underline).annotations(first_occurrence);
 
-        let title = Level::ERROR.primary_title(problem.message.as_str());
-        let group = title.element(snippet).elements(note).elements(help);
-        renderer.render(&[group])
+        let title = Level::ERROR.primary_title(format!("{:.MESSAGE_MAX$}", problem.message));
+        let group = Group::with_title(title);
+        let group = if line.len() > LINE_MAX {
+            let origin = Origin::path(file).line(span.start.line().max(1));
+            let label = label.map(|label| Level::NOTE.message(label));
+            group.element(origin.char_column(span.start.col() + 1)).elements(label)
+        } else {
+            let underline = AnnotationKind::Primary.span(byte_range(text, *span)).label(label);
+            let first_occurrence = first.map(|first| {
+                AnnotationKind::Context.span(byte_range(text, first)).label("given here first")
+            });
+            let snippet = Snippet::source(text).path(file);
+            group.element(snippet.annotation(underline).annotations(first_occurrence))
+        };
+        renderer.render(&[group.elements(note).elements(invisible).elements(help)])
     }
 }
 
@@ -107,7 +124,7 @@ impl fmt::Display for DocumentError {
 impl std::error::Error for DocumentError {}
 
 fn wrapped(note: &str) -> String {
-    let lines = page::wrapped(NOTE_INDENT, note);
+    let lines = page::wrapped(NOTE_INDENT, &format!("{note:.MESSAGE_MAX$}"));
     lines.iter().map(|line| line.trim_start()).collect::<Vec<_>>().join("\n")
 }
 

@@ -4,7 +4,7 @@
 //! ```text
 //! text --yaml--> tree --de--> value
 //!         |       ^     |
-//!      syntax     |   error --advice, schema--> Problem --> DocumentError
+//! syntax, limits  |   error --advice, schema--> Problem --> DocumentError
 //!                 +--- repair or removal (document) ---+
 //! ```
 //!
@@ -17,6 +17,9 @@ mod advice;
 mod de;
 mod document;
 mod error;
+mod invisible;
+mod limits;
+mod number;
 mod problem;
 mod schema;
 mod suggest;
@@ -30,13 +33,15 @@ pub use advice::{Advice, Failure, Format};
 pub use de::{Error as ValueError, ErrorKind, Expected, from_json};
 pub use document::{Document, parse};
 pub use error::DocumentError;
+pub use invisible::Invisible;
+pub use limits::{Limits, SEE_LIMITS, Size};
 pub use problem::{Path, Problem, Problems, Step};
 pub use schema::Either;
 pub use schema::Schema;
 pub use splitbrain_record::InvalidValue;
 pub use suggest::{nearest, one_of, similar};
 pub use tree::{Node, Repair};
-pub use yaml::{FILE_MAX, write};
+pub use yaml::write;
 
 /// Returns whether serde may omit a field (`skip_serializing_if`).
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -3,6 +3,8 @@
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
+use super::SEE_LIMITS;
+
 /// An error in a document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Problem {
@@ -14,6 +16,9 @@ pub struct Problem {
     pub label: String,
     /// Advice on how to fix the error.
     pub help: Option<String>,
+    /// Whether a saved plan may have this problem. An earlier release ran such suites, and their
+    /// plans must still replay.
+    pub spares_plans: bool,
 }
 
 impl Problem {
@@ -139,7 +144,6 @@ impl Problems {
         }
 
         let expected = format!("expected {} to {}", range.start(), range.end());
-        let help = "docs/reference/suites.md lists all limits";
-        Some(self.add(path, message).label(expected).help(help))
+        Some(self.add(path, message).label(expected).help(SEE_LIMITS))
     }
 }

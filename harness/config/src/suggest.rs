@@ -15,6 +15,7 @@ const NEAREST_LISTED: usize = 5;
 /// Returns the name that's most similar to `got`, if any is similar enough. If `got` is a prefix of
 /// several names, we'd only be guessing, so we don't suggest any of them.
 pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let got = comparable(got);
     let mut close: BTreeSet<_> = names.into_iter().collect();
     close.retain(|name| *name != got && !got.is_empty() && is_close(got, name));
 
@@ -29,6 +30,11 @@ pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Optio
         .filter(|(similarity, _)| *similarity >= SIMILARITY_MIN)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, name)| name)
+}
+
+/// Shortens a word that is longer than any name, because comparing words takes quadratic time.
+fn comparable(got: &str) -> &str {
+    &got[..got.floor_char_boundary(256)]
 }
 
 /// Returns whether one word starts with the other, or fewer than half of their letters differ.
@@ -59,6 +65,7 @@ pub(super) fn one_near(got: &str, names: &[&str]) -> String {
         return one_of(names);
     }
 
+    let got = comparable(got);
     let mut names = names.to_vec();
     names.sort_by(|a, b| strsim::jaro_winkler(got, b).total_cmp(&strsim::jaro_winkler(got, a)));
     let listed = names[..NEAREST_LISTED].join("`, `");

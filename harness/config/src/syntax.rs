@@ -9,6 +9,10 @@ use splitbrain_record::units;
 
 use super::error::LocatedProblem;
 
+/// How far into a line we look for a comment. Finding a column takes time, and a generated file can
+/// have all its values on one line.
+const COMMAND_COLUMNS_MAX: usize = 1000;
+
 /// A position in the text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
@@ -70,6 +74,32 @@ pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<LocatedProbl
     let message = "this is not valid YAML: the text continues after the end of the document";
     let help = "write `key: value` on each line; `splitbrain init` writes a first suite";
     Box::new(LocatedProblem::new(span, message, help))
+}
+
+/// Fails if an unquoted `value` is followed on its last `line` by a comment that seems to be more of
+/// a command, as in `run: kv --color #fff`. YAML would silently drop those arguments.
+pub(super) fn check_comment_after(
+    value: &str,
+    span: Span,
+    line: &str,
+) -> Result<(), Box<LocatedProblem>> {
+    let Some((_, last_word)) = value.rsplit_once(' ') else { return Ok(()) };
+    if span.end.col() > COMMAND_COLUMNS_MAX {
+        return Ok(());
+    }
+
+    let Some((end, _)) = line.char_indices().nth(span.end.col()) else { return Ok(()) };
+    let Some(comment) = line[end..].trim_start().strip_prefix('#') else { return Ok(()) };
+    let has_arguments =
+        last_word.starts_with('-') || comment.contains(" -") || comment.contains('{');
+    if !comment.starts_with(char::is_alphanumeric) || !has_arguments {
+        return Ok(());
+    }
+
+    let message = format!("YAML reads `#{comment}` as a comment, not as part of this value");
+    let help =
+        "to pass it, write the value as `\"kv '#word'\"`; for a comment, put a space after the `#`";
+    Err(Box::new(LocatedProblem::new(span, message, help)))
 }
 
 impl<'t> Context<'t> {

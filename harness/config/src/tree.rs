@@ -101,6 +101,28 @@ impl Node {
         }
     }
 
+    /// Returns whether the value is a number or a boolean.
+    pub fn is_typed_scalar(&self) -> bool {
+        !matches!(
+            self.value,
+            Value::Scalar(Scalar::Null | Scalar::String, _) | Value::List(_) | Value::Map(_)
+        )
+    }
+
+    /// If the value is a string, returns what it would be without quotes.
+    pub(super) fn unquoted(&self) -> Option<Node> {
+        let Value::Scalar(Scalar::String, text) = &self.value else { return None };
+        Some(Node::new(yaml::plain(text), self.span))
+    }
+
+    /// Returns a list's items, or an empty slice for other values.
+    pub fn items(&self) -> &[Node] {
+        match &self.value {
+            Value::List(items) => items,
+            _ => &[],
+        }
+    }
+
     /// Returns a map's entries, or an empty slice for other values.
     pub fn entries(&self) -> &[Entry] {
         match &self.value {

@@ -10,7 +10,7 @@ use splitbrain_record::InvalidValue;
 
 use super::as_text;
 
-/// A duration in whole milliseconds, such as `500ms`, `3s`, `1.5s` or `1m`.
+/// A duration in whole milliseconds, such as `500ms`, `3s`, `1.5s` or `1m30s`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u32);
 
@@ -33,17 +33,13 @@ impl Time {
         Time::from_millis(secs.saturating_mul(1000))
     }
 
-    /// Normalizes a nonstandard unit, for example `2min` to `2m`.
+    /// Normalizes nonstandard units, for example `2min` to `2m`.
     pub(super) fn with_standard_unit(text: &str) -> Option<String> {
-        let (number, unit) = split_unit(text)?;
-        let unit = match unit.to_lowercase().trim_end_matches('s') {
-            "m" | "msec" | "milli" | "millisecond" => "ms",
-            "" | "sec" | "second" => "s",
-            "min" | "minute" => "m",
-            "h" | "hr" | "hour" => "h",
-            _ => return None,
-        };
-        let time = format!("{number}{unit}");
+        let mut time = String::new();
+        for (number, unit) in terms(text)? {
+            time += number;
+            time += standard_unit(unit)?;
+        }
         time.parse::<Time>().is_ok().then_some(time)
     }
 
@@ -91,30 +87,58 @@ impl FromStr for Time {
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let expected = || InvalidValue::new("a time such as `500ms`, `3s`, `1.5s` or `1m`", text);
-        let (number, unit) = split_unit(text).ok_or_else(expected)?;
-        let per_unit: u64 = match unit {
-            "ms" => 1,
-            "s" => 1000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            _ => return Err(expected()),
-        };
 
-        let millis = scaled(number, per_unit).ok_or_else(expected)?;
-        if !millis.is_exact {
-            return Err(InvalidValue::new("whole milliseconds", text));
+        let mut millis: u64 = 0;
+        // Each unit must be smaller than the one before it, so `1m1m` is a typo and not a time.
+        let mut smaller_units = UNITS.iter();
+        for (number, unit) in terms(text).ok_or_else(expected)? {
+            let (_, per_unit) =
+                smaller_units.find(|(name, _)| *name == unit).ok_or_else(expected)?;
+            let term = scaled(number, *per_unit).ok_or_else(expected)?;
+            if !term.is_exact {
+                return Err(InvalidValue::new("whole milliseconds", text));
+            }
+            millis = millis.saturating_add(term.integer);
         }
-        if millis.integer > u64::from(Time::MAX.0) {
+
+        if millis > u64::from(Time::MAX.0) {
             return Err(InvalidValue::new("a time of at most 24 h", text));
         }
-        Ok(Time(millis.integer as u32))
+        Ok(Time(millis as u32))
     }
+}
+
+/// The units of time with their milliseconds, largest first.
+const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
+
+/// Splits a time such as `1m30s` into its numbers and their units. Returns `None` if one is missing.
+fn terms(mut text: &str) -> Option<Vec<(&str, &str)>> {
+    let mut terms = Vec::new();
+    while terms.is_empty() || !text.is_empty() {
+        let (number, rest) = split_unit(text)?;
+        let unit;
+        (unit, text) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
+        terms.push((number, unit.trim_end()));
+    }
+    Some(terms)
+}
+
+/// Returns our name for a unit of time. `M` has none, since it can mean minutes or months.
+fn standard_unit(unit: &str) -> Option<&'static str> {
+    Some(match unit.to_lowercase().as_str() {
+        "ms" | "msec" | "msecs" | "milli" | "millis" | "millisecond" | "milliseconds" => "ms",
+        "s" | "sec" | "secs" | "second" | "seconds" => "s",
+        "m" if unit == "m" => "m",
+        "min" | "mins" | "minute" | "minutes" => "m",
+        "h" | "hr" | "hrs" | "hour" | "hours" => "h",
+        _ => return None,
+    })
 }
 
 as_text!(Time, {
     "type": "string",
     "format": Time::FORMAT,
-    "pattern": "^[0-9]+([.][0-9]+)? *(ms|s|m|h)$",
+    "pattern": "^([0-9]+([.][0-9]+)? *(ms|s|m|h) *)+$",
     "examples": ["1s"],
 });
 
@@ -223,7 +247,8 @@ impl<'de> Deserialize<'de> for Rate {
             return Ok(Rate::Max);
         }
 
-        let expected = match value.as_u64().map(u32::try_from) {
+        let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+        let expected = match number.map(u32::try_from) {
             Some(Ok(rate)) => return Ok(Rate::PerSecond(rate)),
             Some(Err(_)) => "a smaller number",
             None => "operations per second, such as `500`, or `max`",
@@ -240,15 +265,15 @@ fn split_unit(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The result of [`scaled`].
-struct Product {
+pub(super) struct Product {
     /// The part before the decimal point.
-    integer: u64,
+    pub integer: u64,
     /// Whether the part after the decimal point is zero.
-    is_exact: bool,
+    pub is_exact: bool,
 }
 
 /// Multiplies a decimal number by `per_unit`. Returns `None` if the number is malformed or overflows.
-fn scaled(number: &str, per_unit: u64) -> Option<Product> {
+pub(super) fn scaled(number: &str, per_unit: u64) -> Option<Product> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if (number.contains('.') && fraction.is_empty()) || fraction.len() > 9 {
         return None;
@@ -271,6 +296,8 @@ mod tests {
             ("3s", 3000, "3s"),
             ("1.5s", 1500, "1.5s"),
             ("1m", 60_000, "60s"),
+            ("1m30s", 90_000, "90s"),
+            ("1h 2m 3s 4ms", 3_723_004, "3723.004s"),
             ("0s", 0, "0s"),
             ("1.050s", 1050, "1.05s"),
         ] {
@@ -286,6 +313,27 @@ mod tests {
         for text in ["", "3", "s", "-3s", "3 days", "1.s", ".s", "1.0005s", "25h", "1e3s", "1.2.3s"]
         {
             assert!(text.parse::<Time>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_units_of_a_time_descend() {
+        for text in ["1m30", "30s1m", "1s1s", "23h61m", "1m-30s"] {
+            assert!(text.parse::<Time>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn advice_has_the_time_that_was_written_or_none() {
+        for (text, advice) in [
+            ("2min", Some("2m")),
+            ("5MS", Some("5ms")),
+            ("1 min 30 sec", Some("1m30s")),
+            ("1M", None),
+            ("1,5s", None),
+            ("5us", None),
+        ] {
+            assert_eq!(Time::with_standard_unit(text).as_deref(), advice, "{text}");
         }
     }
 

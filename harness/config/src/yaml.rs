@@ -11,32 +11,33 @@ use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, Tag};
 use serde::Serialize;
 
 use super::error::LocatedProblem;
+use super::limits::{Excess, Limits, Meter, SEE_LIMITS, Size, is_plan};
 use super::syntax;
 use super::tree::{Entry, Node, Scalar, Value};
 
-/// The maximum file size in bytes. These files are written by hand, so they're small.
-pub const FILE_MAX: usize = 1 << 20;
-
-/// The maximum nesting depth, so that recursing over a tree can't overflow the stack.
-const DEPTH_MAX: usize = 128;
-
-/// The maximum tree size, counting values plus bytes. Aliases can expand a short file
-/// exponentially.
-const EXPANSION_MAX: usize = 2 * FILE_MAX;
+/// The key whose value is merged into the map that has it (<https://yaml.org/type/merge.html>).
+const MERGE: &str = "<<";
 
 type YamlResult<T> = Result<T, Box<LocatedProblem>>;
 
-/// Parses one YAML document. Also returns an error for each duplicate key; the first value wins.
+/// A parsed document.
+#[derive(Debug)]
+pub(super) struct Parsed {
+    pub root: Node,
+    /// The size of the tree.
+    pub size: Size,
+    /// An error for each duplicate key. The tree has the first value.
+    pub duplicates: Vec<LocatedProblem>,
+}
+
+/// Parses one YAML document.
 ///
 /// Fails at the first syntax error, because the parser cannot continue after one.
-pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
-    let start = Span::empty(Marker::new(0, 1, 0));
-    if text.len() > FILE_MAX {
-        let message = format!("a file can have at most {FILE_MAX} bytes, got {}", text.len());
-        return fail(start, message, "split it into several files");
-    }
+pub(super) fn parse(text: &str) -> YamlResult<Parsed> {
+    let limits = Limits::for_text(text);
+    let mut meter = Meter::new(limits);
+    let mut builder = Builder::new(text, limits);
 
-    let mut builder = Builder::default();
     let mut documents = 0;
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| syntax::explain(text, &error))?;
@@ -48,16 +49,24 @@ pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
                 }
             }
             Event::StreamStart | Event::StreamEnd | Event::DocumentEnd | Event::Nothing => {}
-            event => builder.record(text, event, span)?,
+            event => {
+                meter.count(&event).map_err(|excess| too_large(span, &excess))?;
+                builder.record(event, span)?;
+            }
         }
     }
 
     if builder.events.is_empty() {
+        let start = Span::empty(Marker::new(0, 1, 0));
         return fail(start, "the file is empty", "`splitbrain init` writes a first suite");
     }
     let mut next_event = 0;
     let root = builder.build_node(&mut next_event, 0)?;
-    Ok((root, builder.duplicates))
+    Ok(Parsed { root, size: meter.total(), duplicates: builder.duplicates })
+}
+
+fn too_large(span: Span, excess: &Excess) -> Box<LocatedProblem> {
+    Box::new(LocatedProblem::new(span, excess.to_string(), SEE_LIMITS))
 }
 
 /// Writes a value as YAML, preceded by the `header` lines as comments.
@@ -81,19 +90,30 @@ fn fail<T>(span: Span, message: impl Into<String>, help: &str) -> YamlResult<T> 
 }
 
 /// Builds a tree from the parser's events. We expand an alias by replaying its anchor's events.
-#[derive(Default)]
 struct Builder<'t> {
+    text: &'t str,
+    lines: Vec<&'t str>,
+    depth_max: usize,
     events: Vec<(Event<'t>, Span)>,
     /// Maps the parser's anchor ID to the index of that value's first event.
     anchors: HashMap<usize, usize>,
-    /// The values and bytes built so far.
-    size: usize,
     duplicates: Vec<LocatedProblem>,
 }
 
 impl<'t> Builder<'t> {
+    fn new(text: &'t str, limits: Limits) -> Builder<'t> {
+        Builder {
+            text,
+            lines: text.lines().collect(),
+            depth_max: limits.depth,
+            events: Vec::new(),
+            anchors: HashMap::new(),
+            duplicates: Vec::new(),
+        }
+    }
+
     /// Stores an event for [`Builder::build_node`]. Fails for a value that needs quotes.
-    fn record(&mut self, text: &str, event: Event<'t>, span: Span) -> YamlResult<()> {
+    fn record(&mut self, event: Event<'t>, span: Span) -> YamlResult<()> {
         if let Event::Scalar(_, _, anchor, tag)
         | Event::SequenceStart(anchor, tag)
         | Event::MappingStart(anchor, tag) = &event
@@ -111,7 +131,13 @@ impl<'t> Builder<'t> {
             && value.starts_with(['>', '|'])
         {
             let error = saphyr_parser::ScanError::new_str(span.start, "a value needs quotes");
-            return Err(syntax::explain(text, &error));
+            return Err(syntax::explain(self.text, &error));
+        }
+
+        if let Event::Scalar(value, ScalarStyle::Plain, ..) = &event
+            && let Some(line) = self.lines.get(span.end.line().wrapping_sub(1))
+        {
+            syntax::check_comment_after(value, span, line)?;
         }
 
         self.events.push((event, span));
@@ -123,9 +149,10 @@ impl<'t> Builder<'t> {
     fn build_node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
         let (event, span) = self.events[*next].clone();
         *next += 1;
-        // Aliases can expand a small file enormously, so keep track of how much we've built.
-        self.size += if let Event::Scalar(text, ..) = &event { 1 + text.len() } else { 1 };
-        self.check_limits(span, depth)?;
+        // The meter has seen the depth of the text, to which aliases add.
+        if depth > self.depth_max {
+            return Err(too_large(span, &Excess::Depth(self.depth_max)));
+        }
 
         let collection = match event {
             Event::Alias(anchor) => {
@@ -153,18 +180,6 @@ impl<'t> Builder<'t> {
         Ok(Node::new(collection, span))
     }
 
-    /// Fails at `span` if the tree is too large or too deep.
-    fn check_limits(&self, span: Span, depth: usize) -> YamlResult<()> {
-        if self.size > EXPANSION_MAX {
-            return fail(span, "the aliases in this file repeat too many values", "use fewer");
-        }
-        if depth > DEPTH_MAX {
-            let message = format!("values are nested more than {DEPTH_MAX} levels deep");
-            return fail(span, message, "nest fewer lists, maps and aliases");
-        }
-        Ok(())
-    }
-
     /// Builds a list's items, leaving `next` at the list's end event.
     fn build_items(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Node>> {
         let mut items = Vec::new();
@@ -177,8 +192,10 @@ impl<'t> Builder<'t> {
     /// Builds a map's entries, leaving `next` at the map's end event.
     fn build_entries(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Entry>> {
         let mut entries = Vec::new();
+        let mut merged = Vec::new();
         let mut first_spans = HashMap::new();
         while self.events[*next].0 != Event::MappingEnd {
+            let is_merge = self.is_merge_key(*next);
             let entry = self.build_entry(next, depth)?;
             if let Some(&first) = first_spans.get(&entry.key) {
                 self.duplicates.push(duplicate_key(&entry, first));
@@ -186,9 +203,30 @@ impl<'t> Builder<'t> {
             }
 
             first_spans.insert(entry.key.clone(), entry.key_span);
-            entries.push(entry);
+            if is_merge {
+                merged = entries_to_merge(entry.value)?;
+            } else {
+                entries.push(entry);
+            }
+        }
+
+        // The map's own keys take precedence, and then those that were merged first.
+        for entry in merged {
+            if first_spans.insert(entry.key.clone(), entry.key_span).is_none() {
+                entries.push(entry);
+            }
         }
         Ok(entries)
+    }
+
+    /// Returns whether the event at `index`, which is a key, is a merge key.
+    fn is_merge_key(&self, index: usize) -> bool {
+        let Event::Scalar(key, ScalarStyle::Plain, ..) = &self.events[index].0 else {
+            return false;
+        };
+        // `write` leaves a field named `<<` without quotes, but it never writes an alias.
+        let is_alias = matches!(self.events[index + 1].0, Event::Alias(_));
+        key == MERGE && (is_alias || !is_plan(self.text))
     }
 
     fn build_entry(&mut self, next: &mut usize, depth: usize) -> YamlResult<Entry> {
@@ -205,6 +243,22 @@ impl<'t> Builder<'t> {
         }
         Ok(Entry { key, key_span, value })
     }
+}
+
+/// Returns the entries in a merge key's value, which is a map or a list of maps.
+fn entries_to_merge(value: Node) -> YamlResult<Vec<Entry>> {
+    let maps = if let Value::List(items) = value.value { items } else { vec![value] };
+
+    let mut entries = Vec::new();
+    for map in maps {
+        let Value::Map(own) = map.value else {
+            let help =
+                "write `<<: *NAME` or `<<: [*FIRST, *SECOND]`, where each name is a map's anchor";
+            return fail(map.span, "only maps can be merged with `<<`", help);
+        };
+        entries.extend(own);
+    }
+    Ok(entries)
 }
 
 /// Returns the error for a duplicate key that first appeared at `first`.
@@ -239,7 +293,10 @@ pub(super) fn plain(text: &str) -> Value {
 }
 
 fn parse_number(text: &str) -> Option<Scalar> {
-    let number: serde_yaml::Number = text.parse().ok()?;
+    let Ok(number) = text.parse::<serde_yaml::Number>() else {
+        // serde_yaml has no type for an integer between 64 and 128 bits, but JSON does.
+        return serde_json::from_str(text).ok().filter(|_| text.trim() == text).map(Scalar::Float);
+    };
     match (number.as_u64(), number.as_i64()) {
         (Some(unsigned), _) => Some(Scalar::Unsigned(unsigned)),
         (None, Some(signed)) => Some(Scalar::Signed(signed)),
@@ -249,9 +306,9 @@ fn parse_number(text: &str) -> Option<Scalar> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value as Json;
+    use serde_json::{Value as Json, json};
 
-    use crate::parse;
+    use crate::{Limits, Size, parse};
 
     #[test]
     fn values_have_the_types_that_serde_yaml_gives_them() {
@@ -260,7 +317,6 @@ mod tests {
             words: [true, False, yes, off, ~, Null, "null", "", 2027-03-01, 1:30]
             anchor: &a { b: [1] }
             alias: *a
-            merged: { <<: *a }
             absent:
             folded: >-
               one
@@ -271,21 +327,71 @@ mod tests {
     }
 
     #[test]
+    fn merged_keys_give_way_to_own_and_earlier_ones() {
+        let text = "
+            a: &a { x: 1, y: 1 }
+            b: &b { <<: *a, y: 2, z: 2 }
+            own-key-first: { x: 3, <<: *b }
+            several: { <<: [{ z: 4 }, *b, *a] }
+        ";
+        let expected = json!({
+            "a": { "x": 1, "y": 1 },
+            "b": { "x": 1, "y": 2, "z": 2 },
+            "own-key-first": { "x": 3, "y": 2, "z": 2 },
+            "several": { "x": 1, "y": 2, "z": 4 },
+        });
+        assert_eq!(parse::<Json>("a.yaml", text).unwrap().0, expected);
+    }
+
+    #[test]
+    fn a_field_named_like_a_merge_key_survives_in_a_plan() {
+        let (body, _) = parse::<Json>("a.yaml", "'<<': { x: 1 }").unwrap();
+        assert_eq!(body, json!({ "<<": { "x": 1 } }));
+
+        let plan = super::write(&body, &["splitbrain 0.2.0, seed 1".to_string()]);
+        assert_eq!(parse::<Json>("plan.yaml", &plan).unwrap().0, body);
+    }
+
+    #[test]
+    fn only_a_comment_that_looks_like_arguments_is_refused() {
+        for text in ["run: kv --color #fff", "run: kv --tag a #1 --name {node}"] {
+            assert!(super::parse(text).unwrap_err().problem.message.contains("comment"), "{text}");
+        }
+        for text in ["run: kv --fast # or -v", "run: kv -a #-b", "nodes: 3 #odd", "a: b c #later"] {
+            super::parse(text).expect(text);
+        }
+    }
+
+    #[test]
     fn hostile_input_is_refused() {
         let level =
             |n: usize| format!("a{}: &a{} [{}]\n", n + 1, n + 1, format!("*a{n},").repeat(9));
         let laughs = format!("a0: &a0 x\n{}", (0..12).map(level).collect::<String>());
-        let long = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(100_000));
+        let long = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(100));
+        let link = |n: usize| format!("a{}: &a{} [*a{n}]\n", n + 1, n + 1);
+        let chain = format!("a0: &a0 x\n{}", (0..100).map(link).collect::<String>());
         for (text, expected) in [
-            (laughs, "repeat too many values"),
-            (long, "repeat too many values"),
-            ("&a [*a]".to_string(), "levels deep"),
-            ("- ".repeat(10_000), "levels deep"),
-            ("#".repeat(super::FILE_MAX + 1), "at most 1048576 bytes"),
+            (laughs, "more than 100,000 values"),
+            (long, "more than 2 MiB"),
+            (chain, "128 levels deep"),
+            ("&a [*a]".to_string(), "inside the value"),
+            ("- ".repeat(10_000), "128 levels deep"),
+            ("- a\n".repeat(10_001), "more than 10,000 entries"),
+            ("#".repeat(Limits::FILE.bytes + 1), "larger than 1 MiB"),
             ("a: !x b".to_string(), "`!x` as a tag"),
+            ("a: { <<: 1 }".to_string(), "only maps"),
         ] {
-            let error = super::parse(&text).expect_err(expected);
-            assert!(error.problem.message.contains(expected), "{error:?}");
+            let error = parse::<Json>("a.yaml", &text).expect_err(expected).to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_size_in_a_plan_is_an_upper_bound() {
+        for text in ["a\n", "\n", "'", "\u{1}", "é", "\u{2028}", "😀", " \n", "\"\t"] {
+            let target = json!({ "files": { "a": text.repeat(500) }, "before": [text, 1, null] });
+            let plan = super::write(&json!({ "tests": [{ "target": target }] }), &[]);
+            assert!(plan.len() <= Size::in_plan(&target).bytes, "{text:?}");
         }
     }
 }

@@ -16,6 +16,7 @@ use splitbrain_results::abandoned::CLAIM;
 use splitbrain_results::hash::hash;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::anchor::is_code;
+use splitbrain_targets::template;
 use splitbrain_workloads::WorkloadSpec;
 
 use crate::suite::plan::PlannedRun;
@@ -110,7 +111,8 @@ fn strings(json: &Json) -> Vec<&str> {
 }
 
 fn words(line: &str) -> impl Iterator<Item = PathBuf> {
-    shlex::split(line).unwrap_or_default().into_iter().map(PathBuf::from)
+    let words = template::words::split(line).unwrap_or_default();
+    words.into_iter().map(|word| template::with_paths(&word).into())
 }
 
 /// Adds `file` if it's code. For a script, we also add the modules that it may import.

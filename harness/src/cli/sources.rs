@@ -1,21 +1,20 @@
 //! Loads the suites that the arguments name: files, stdin or built-in suites.
 
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use splitbrain_config::{Document, FILE_MAX, from_json};
+use splitbrain_config::{Document, SEE_LIMITS, from_json};
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::hash::{hexadecimal, sha256};
-use splitbrain_results::input;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::validate::validate;
 use splitbrain_runner::suite::{self, Suite, settings};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::installed::Package;
-use splitbrain_targets::loading::{TargetSpec, standalone};
+use splitbrain_targets::loading::{TargetSpec, limits, standalone};
 
 use super::Failure;
 
@@ -136,7 +135,7 @@ pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     };
 
     !is_target(path, kinds)
-        && (name == "-" || is_shipped || input::read_to_string(path).is_ok_and(has_suite_keys))
+        && (name == "-" || is_shipped || limits::read_yaml(path).is_ok_and(has_suite_keys))
 }
 
 fn is_target(path: &Path, kinds: &KnownTargets) -> bool {
@@ -199,27 +198,15 @@ fn read(path: &Path, kinds: &KnownTargets) -> Result<SuiteText, Failure> {
 }
 
 fn read_stdin() -> Result<String, Failure> {
-    // One extra byte lets the parser see that the limit is exceeded.
-    let mut input = io::stdin().lock().take(FILE_MAX as u64 + 1);
-    let mut text = String::new();
-    input.read_to_string(&mut text).map_err(|error| {
+    limits::read_yaml_from_pipe(io::stdin().lock()).map_err(|error| {
         let message = format!("cannot read a suite from stdin: {error}");
         Failure::usage(Diagnostic::new(message, "pipe YAML in UTF-8"))
-    })?;
-    Ok(text)
+    })
 }
 
 fn read_file(path: &Path) -> Result<String, Failure> {
-    let file = path.display();
-    if let Ok(size) = std::fs::metadata(path).map(|metadata| metadata.len())
-        && size > FILE_MAX as u64
-    {
-        let problem = format!("{file} has {size} bytes, expected a suite of at most {FILE_MAX}");
-        return Err(Failure::usage(problem));
-    }
-
-    input::read_to_string(path).map_err(|error| {
-        let message = format!("cannot read the suite {file}: {error}");
+    limits::read_yaml(path).map_err(|error| {
+        let message = format!("cannot read the suite {}: {error}", path.display());
         Failure::usage(Diagnostic::new(message, help_for_unreadable(&error)))
     })
 }
@@ -232,6 +219,7 @@ fn help_for_unreadable(error: &io::Error) -> &'static str {
         io::ErrorKind::IsADirectory => "give the suite files in it, such as suites/*.yaml",
         io::ErrorKind::InvalidInput => "to read a suite from a pipe, give `-` as its name",
         io::ErrorKind::InvalidData => "save it as UTF-8",
+        io::ErrorKind::FileTooLarge => SEE_LIMITS,
         _ => "check that your user can read the file",
     }
 }

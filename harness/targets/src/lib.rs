@@ -36,6 +36,7 @@ pub mod programs;
 mod replaced;
 pub mod resolved;
 pub mod role;
+pub mod script;
 mod status;
 mod status_probe;
 pub mod template;

@@ -23,6 +23,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_results::secret;
 
 use super::loading::spec::TargetSpec;
+use super::template::words::CommandLine;
 use super::template::{self, Placeholder, shell};
 use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
 use crate::template::TemplateError;
@@ -381,9 +382,12 @@ impl Names<'_> {
     /// Splits a setting's value into arguments, as a shell would.
     fn words_of_setting(&self, name: &str) -> Result<Vec<String>, TemplateError> {
         let line = self.spec.settings.get(name).or_else(|| self.spec.set.get(name));
-        let words = shlex::split(line.map_or("", String::as_str));
-        let words = words.ok_or_else(|| TemplateError::UnclosedQuoteInSetting(name.to_string()))?;
-        Ok(words.iter().map(|word| template::setting(word)).collect())
+        let parsed = CommandLine::parse(line.map_or("", String::as_str))
+            .ok_or_else(|| TemplateError::UnclosedQuoteInSetting(name.to_string()))?;
+        if parsed.comment.is_some() {
+            return Err(TemplateError::CommentInSetting(name.to_string()));
+        }
+        Ok(parsed.words.iter().map(|word| template::setting(&word.text)).collect())
     }
 
     /// Expands a command line into a program and its arguments.
@@ -394,8 +398,8 @@ impl Names<'_> {
     /// value cannot be inserted into a script safely.
     pub(super) fn words(&self, line: &str) -> Result<Vec<String>, TemplateError> {
         template::require_environment(line)?;
-        let split =
-            shlex::split(line).ok_or_else(|| TemplateError::UnclosedQuote(line.to_string()))?;
+        let split = template::words::split(line)
+            .ok_or_else(|| TemplateError::UnclosedQuote(line.to_string()))?;
 
         let mut words: Vec<String> = Vec::new();
         let mut rest = &split[..];

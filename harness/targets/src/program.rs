@@ -13,7 +13,7 @@ use splitbrain_record::Diagnostic;
 use splitbrain_results::secret;
 use splitbrain_results::temporary;
 
-use super::installed;
+use super::{installed, script};
 
 /// The timeout for `version` and `check`. A Java program takes several seconds on a busy machine.
 const BOUND: Duration = Duration::from_secs(60);
@@ -35,6 +35,7 @@ pub(crate) fn find_program_in(
         && let Ok(program) = std::path::absolute(candidate)
         && program.is_file()
     {
+        script::check_program(&program)?;
         return Ok(program);
     }
 

@@ -467,8 +467,8 @@ impl Target {
     /// files in `folder`; `None` if the store has no such layer.
     pub fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
         let folder = folder.display().to_string();
-        let disk = self.description.launch.disk.as_ref()?;
-        Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
+        let words = template::words::split(self.description.launch.disk.as_ref()?)?;
+        Some(words.iter().map(|word| word.replace("{folder}", &folder)).collect())
     }
 
     /// Probes whether a process is ready. The error quotes its response.

@@ -15,6 +15,7 @@ use splitbrain_targets::Topology;
 use splitbrain_targets::client::exchange::send;
 use splitbrain_targets::client::http;
 use splitbrain_targets::description::{Description, Request, Response};
+use splitbrain_targets::template::words;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::{DataDir, Testbed as _};
 use tokio::time::sleep;
@@ -117,7 +118,7 @@ impl Store<'_> {
     }
 
     async fn try_driver(&self, pool: &Pool, line: &str) -> anyhow::Result<()> {
-        let command = shlex::split(line).context("the driver's command has an unclosed quote")?;
+        let command = words::split(line).context("the driver's command has an unclosed quote")?;
         let addresses: Vec<_> =
             self.nodes.iter().map(|node| self.topology.nodes[node].client).collect();
 

@@ -1,4 +1,4 @@
-//! Suite defaults and limits. A test checks them against docs/reference/suites.md.
+//! Suite defaults and limits. A test checks them against docs/reference/.
 
 use splitbrain_config::units::{Rate, Time};
 
@@ -44,6 +44,8 @@ pub const FAULTS_MAX: usize = 1000;
 pub const WEIGHT_MAX: u32 = 1000;
 /// The maximum number of runs in a suite.
 pub const RUNS_MAX: usize = 200;
+/// The maximum number of workloads in `alongside`. We compare each with all others.
+pub const ALONGSIDE_MAX: usize = 32;
 /// The maximum name length. Names become directories, and path lengths are limited.
 pub const NAME_MAX: usize = 64;
 /// The maximum number of acknowledged writes in a condition. An hour-long run can't produce more.

@@ -44,7 +44,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_config::units::{Rate, Time};
-use splitbrain_config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
+use splitbrain_config::{
+    Document, DocumentError, Either, Format, Node, Path, Problem, Step, is_default,
+};
 use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
@@ -60,6 +62,7 @@ use gates::Gates;
 use mix::Mix;
 use regions::Regions;
 use stop::Stop;
+use validate::size;
 
 pub use splitbrain_config::write;
 
@@ -385,15 +388,32 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
     let mut suite = document.read::<Suite>(&format);
 
     if let Some(suite) = &mut suite {
+        refuse_any(&mut document, size::count_problems(suite))?;
+        refuse_any(&mut document, size::plan_problems(suite))?;
+
         anchor_commands(suite, file);
         let written = suite.target.clone();
         match complete_targets(suite, &document, kinds) {
-            Ok(()) => report_problems(&mut document, suite, written.as_ref(), kinds),
+            Ok(()) => {
+                refuse_any(&mut document, size::target_problems(suite, kinds))?;
+                report_problems(&mut document, suite, written.as_ref(), kinds);
+            }
             Err(error) if !document.has_problems() => return Err(error),
             Err(_) => {}
         }
     }
     document.finish(suite)
+}
+
+/// Fails if a suite has one of these `problems`, which make it too large to look for others.
+fn refuse_any(document: &mut Document, problems: Vec<Problem>) -> Result<(), DocumentError> {
+    if problems.is_empty() {
+        return Ok(());
+    }
+    for problem in problems {
+        document.report(problem);
+    }
+    document.finish(Some(()))
 }
 
 /// Makes the user's command directories absolute, so that a saved plan can find them from anywhere.
@@ -492,10 +512,10 @@ fn complete_target(
     // named by `kind`. It's `None` if `kind` isn't such a file, for example because it's a known
     // target.
     let users_description = match &spec.own {
-        Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
+        Some(own) => Some(like::Source { document, at, own }.resolve(kinds)?),
         None => {
             let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
-            like::in_file(&file, kinds, &[])?
+            like::in_file(&file, kinds)?
         }
     };
 

@@ -154,7 +154,7 @@ pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), Diagnostics> {
     // Deduplicate by message, since every test with its own target repeats the suite target's
     // errors.
     let mut errors = BTreeMap::new();
-    for Problem { path, message, label, help } in validate(suite, kinds) {
+    for Problem { path, message, label, help, .. } in validate(suite, kinds) {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
         let error = match path[..] {
             [_, Step::Index(run), ..] => Diagnostic::new(

@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use splitbrain_config::one_of;
 use splitbrain_record::page::quoted;
 use splitbrain_record::{CommandKind, Diagnostic};
-use splitbrain_targets::template::names as placeholders;
+use splitbrain_targets::script;
+use splitbrain_targets::template::{names as placeholders, words};
 use splitbrain_testbed::cluster::Place;
 use splitbrain_workloads::CommandsSpec;
 
@@ -91,7 +92,7 @@ pub fn in_file(file: &Path, place: Place) -> Option<TestCommand> {
 /// own final check.
 pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<TestCommand> {
     // For `python3 orders.py`, the script makes a better name than the interpreter.
-    let words = shlex::split(line).unwrap_or_default();
+    let words = words::split(line).unwrap_or_default();
     let script = words.iter().take(2).find(|word| spec.directory.join(word).is_file());
     let name =
         script.or(words.first()).and_then(|word| word.rsplit('/').next()).unwrap_or_default();
@@ -116,7 +117,7 @@ fn check_line(line: &str, spec: &CommandsSpec, others: &[TestCommand]) -> Result
         ));
     }
 
-    let words = shlex::split(line).unwrap_or_default();
+    let words = words::split(line).unwrap_or_default();
     let Some(program) = words.first() else {
         return Err(Diagnostic::new(
             "`run` is not a command line",
@@ -155,6 +156,8 @@ fn check_executable(path: &Path, spec: &CommandsSpec) -> Result<(), Diagnostic> 
         return Err(Diagnostic::new(format!("{name} is not executable"), help));
     }
 
+    script::check_program(path)?;
+
     // The kernel only looks at the first 256 bytes.
     let mut start = Vec::new();
     let is_readable =
@@ -168,12 +171,6 @@ fn check_executable(path: &Path, spec: &CommandsSpec) -> Result<(), Diagnostic> 
         let help = "start it with a line such as `#!/bin/sh` or `#!/usr/bin/env python3`";
         return Err(Diagnostic::new(format!("{name} names no interpreter"), help));
     };
-    if line.ends_with('\r') {
-        return Err(Diagnostic::new(
-            format!("{name} has Windows line endings"),
-            "convert it, for example with `dos2unix`",
-        ));
-    }
 
     let is_program =
         |word: &&str| !word.ends_with("/env") && !word.starts_with('-') && !word.contains('=');

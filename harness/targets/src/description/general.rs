@@ -1,18 +1,18 @@
 //! The target keys for the store as a whole.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use schemars::JsonSchema;
-use serde::de::Error as _;
+use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use serde_with::skip_serializing_none;
-use splitbrain_config::{Either, from_json};
+use splitbrain_config::Either;
 use splitbrain_record::{FaultKind, KnownBug, Leaders};
 
 use super::exploration::Exploration;
 use super::timeouts::TimeoutsSpec;
-use crate::template;
 
 /// The store's name, size, settings and timeouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -95,22 +95,37 @@ pub enum Quantity {
 
 impl<'de> Deserialize<'de> for Setting {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Setting, D::Error> {
+        // Our YAML reader gives every tuple element the same value. So we can look at the form first,
+        // and then read a default such as `3.10` as text.
+        deserializer.deserialize_tuple(2, SettingVisitor)
+    }
+}
+
+struct SettingVisitor;
+
+impl<'de> Visitor<'de> for SettingVisitor {
+    type Value = Setting;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a default value, or a map with `default`")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut passes: A) -> Result<Setting, A::Error> {
         #[derive(Default, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         struct Whole {
-            default: String,
+            default: Option<String>,
             values: Vec<String>,
             counts: Option<Quantity>,
             about: String,
         }
-        match Json::deserialize(deserializer)? {
-            map @ Json::Object(_) => {
-                let Whole { default, values, counts, about } =
-                    from_json(&map).map_err(D::Error::custom)?;
-                Ok(Setting { default, values, counts, about })
-            }
-            scalar => Ok(Setting { default: template::plain(&scalar), ..Setting::default() }),
-        }
+
+        let whole = match passes.next_element()? {
+            Some(Json::Object(_)) => passes.next_element()?.unwrap_or_default(),
+            _ => Whole { default: passes.next_element()?.flatten(), ..Whole::default() },
+        };
+        let Whole { default, values, counts, about } = whole;
+        Ok(Setting { default: default.unwrap_or_default(), values, counts, about })
     }
 }
 

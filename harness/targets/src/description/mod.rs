@@ -205,6 +205,12 @@ impl Description {
         self.mentions(|name| name.split('.').any(|part| part == "peer"))
     }
 
+    /// Returns whether a node finds its own client address in a list of members, where it may expect
+    /// its peer address.
+    pub fn dials_own_client_address(&self) -> bool {
+        !self.has_peer_port() && self.mentions(|name| name.starts_with("all.dial"))
+    }
+
     /// Returns whether any template has a placeholder whose name satisfies `is_wanted`.
     pub fn mentions(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
         template::names_in(&self.own_keys()).into_iter().any(is_wanted)

@@ -24,8 +24,16 @@ pub fn is_launcher(program: &Path) -> bool {
 
 /// Returns the file name of the program or script that a command line runs.
 pub(super) fn in_command(line: &str) -> Option<String> {
-    let words: Vec<&str> =
-        line.split_whitespace().map(|word| word.trim_matches(['\'', '"'])).collect();
+    // The words of a script count too.
+    let split = template::words::split(line)?;
+    let mut words: Vec<&str> = Vec::new();
+    for (index, word) in split.iter().enumerate() {
+        if template::shell::is_script_after(&split[..index], word) {
+            words.extend(word.split_whitespace().map(|word| word.trim_matches(['\'', '"'])));
+        } else {
+            words.push(word);
+        }
+    }
 
     // A script prepares first, and starts the store last.
     let last = |wanted: &str| words.iter().rposition(|word| *word == wanted);
@@ -62,6 +70,7 @@ mod tests {
             ("sh -c 'mkdir -p {data} && cd {data} && /opt/kv'", "kv"),
             (r#"sh -c 'ulimit -n 99; exec "$@"' sh node kv.js"#, "kv.js"),
             ("env -C {data} LOG=info java -cp lib/* kv.Main", "kv.Main"),
+            ("python3 \\\n  'my kv.py'", "my kv.py"),
             ("java -Xmx1g -jar kv.jar", "kv.jar"),
         ] {
             assert_eq!(in_command(line).as_deref(), Some(name), "{line}");

@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use serde_json::Value as Json;
 
 use crate::description::keys;
-use crate::template;
+use crate::template::words::{CommandLine, Word};
+use crate::template::{self, shell};
 
 /// File extensions for code that needs neither `#!` nor an ELF header.
 const CODE: &[&str] = &[
@@ -95,10 +96,11 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
             *text = template::from_path(&file);
         } else if let ["set", _] | ["set", _, "default"] = path {
             anchor_program(text, directory);
-        } else if is_command(path) {
-            let words = text.split(' ').enumerate();
-            let words = words.map(|(position, word)| anchors.rewrite(path, position, word));
-            *text = words.collect::<Vec<_>>().join(" ");
+        } else if let ["env" | "vars", _] = path {
+            let whole = anchors.rewrite(path, false, text);
+            *text = whole.unwrap_or_else(|| anchors.rewrite_parts(path, text));
+        } else if keys::is_command_line(path, keys::scope(path)) {
+            *text = anchors.rewrite_command(path, text);
         }
     });
 
@@ -114,11 +116,6 @@ pub(crate) fn anchor_program(value: &mut String, directory: &Path) {
     }
 }
 
-/// Returns whether the string at `path` is a command line, or a variable used by one.
-fn is_command(path: &[&str]) -> bool {
-    matches!(path, ["env" | "vars", _]) || keys::is_command_line(path, keys::scope(path))
-}
-
 /// Rewrites the words that name files, and collects the files that nodes need a copy of.
 struct Anchors<'a> {
     directory: &'a Path,
@@ -127,32 +124,63 @@ struct Anchors<'a> {
 }
 
 impl Anchors<'_> {
-    /// Returns the replacement for the word at `position` in the command at `path`. The command
-    /// runs in another directory, so if the word names one of the user's files, we go by its likely
-    /// meaning:
+    /// Rewrites the words of the command line at `path`, and keeps the rest as it was written.
+    fn rewrite_command(&mut self, path: &[&str], line: &str) -> String {
+        let Some(parsed) = CommandLine::parse(line) else { return line.to_string() };
+
+        let mut rewritten = String::new();
+        let mut earlier: Vec<String> = Vec::new();
+        let mut end = 0;
+        for Word { text, span } in parsed.words {
+            // `first` holds only arguments.
+            let is_program = earlier.is_empty() && path != ["first"];
+            let whole = file_named(&text, self.directory)
+                .filter(|_| !shell::is_script_after(&earlier, &text))
+                .and_then(|_| self.rewrite(path, is_program, &text));
+
+            rewritten += &line[end..span.start];
+            end = span.end;
+            let written = &line[span];
+            rewritten += &match whole {
+                // A word that stays needs its quotes.
+                Some(same) if same == text => written.to_string(),
+                Some(replacement) => replacement,
+                None => self.rewrite_parts(path, written),
+            };
+            earlier.push(text);
+        }
+        rewritten + &line[end..]
+    }
+
+    /// Rewrites the parts between spaces in a script or a list of options, such as `-c kv.conf`.
+    fn rewrite_parts(&mut self, path: &[&str], text: &str) -> String {
+        let rewrite = |part: &str| self.rewrite(path, false, part).unwrap_or_else(|| part.into());
+        text.split(' ').map(rewrite).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Returns the replacement for a word in the command at `path`, if it names one of the user's
+    /// files. The command runs in another directory, so we go by the word's likely meaning:
     ///
     /// - An original, such as the script `kv.py`, becomes its absolute path.
     /// - An input, such as `nodes.conf`, does too, except that nodes get a copy because they could
     ///   rewrite it.
     /// - An output, such as `app.db`, stays as it is, because the process creates its own.
-    fn rewrite(&mut self, path: &[&str], position: usize, word: &str) -> String {
-        let Some(file) = file_named(word, self.directory) else { return word.to_string() };
-
-        // These keys hold only arguments or values. In all others, the first word is the program.
-        let has_no_program = matches!(path, ["first"] | ["env" | "vars", _]);
-        let is_program_name = position == 0 && !has_no_program;
-        let meaning = if is_program_name { Meaning::Original } else { Meaning::guess(word, &file) };
+    fn rewrite(&mut self, path: &[&str], is_program: bool, word: &str) -> Option<String> {
+        let file = file_named(word, self.directory)?;
+        let meaning = if is_program { Meaning::Original } else { Meaning::guess(word, &file) };
 
         // Whether the word is passed to a cluster process, rather than to a tool such as the
         // driver.
         let is_for_node =
-            has_no_program || matches!(path, [.., "run"] | ["spare"] | ["sidecars", _]);
+            matches!(path, [.., "run"] | ["first" | "spare"] | ["sidecars" | "env" | "vars", _]);
 
         let place = format!("`{word}` in `{}`", path.join("."));
-        match meaning {
+        Some(match meaning {
             Meaning::Input if is_for_node => {
                 tracing::warn!("{place}: each node starts with a copy of {}", file.display());
-                let name = word.trim_start_matches("./").replace('/', "-");
+                // The copy's name must need no quotes.
+                let is_special = |c: char| c.is_whitespace() || "/'\"\\{}&|;$`".contains(c);
+                let name = word.trim_start_matches("./").replace(is_special, "-");
                 self.copies.insert(name.clone(), file);
                 format!("{{folder}}/{name}")
             }
@@ -167,7 +195,7 @@ impl Anchors<'_> {
                 );
                 word.to_string()
             }
-        }
+        })
     }
 }
 
@@ -206,6 +234,31 @@ mod tests {
             "run": format!("env python3 {here}/kv.py app.db {{folder}}/seed.db {{folder}}/nodes.conf"),
             "env": { "DB": "app.db" },
             "copies": { "nodes.conf": format!("{here}/nodes.conf"), "seed.db": format!("{here}/seed.db") },
+        });
+        assert_eq!(description, expected);
+    }
+
+    #[test]
+    fn a_file_is_found_in_quotes_at_a_line_end_and_in_a_script() {
+        let directory = tempfile::tempdir().unwrap();
+        for name in ["my kv.py", "kv.py", "my kv.conf", "my app.db"] {
+            std::fs::write(directory.path().join(name), "mine").unwrap();
+        }
+        let mut description = json!({
+            "run": "python3 \"my kv.py\" my\\ kv.conf 'my app.db' kv.py\n",
+            "before": ["sh -c 'python3 kv.py --init'"],
+            "env": { "SCRIPT": "my kv.py" },
+        });
+
+        anchor_files(&mut description, directory.path());
+
+        let script = template::from_path(&directory.path().join("my kv.py"));
+        let here = directory.path().display();
+        let expected = json!({
+            "run": format!("python3 {script} {{folder}}/my-kv.conf 'my app.db' {here}/kv.py\n"),
+            "before": [format!("sh -c 'python3 {here}/kv.py --init'")],
+            "env": { "SCRIPT": script },
+            "copies": { "my-kv.conf": format!("{here}/my kv.conf") },
         });
         assert_eq!(description, expected);
     }

@@ -43,17 +43,17 @@ static EMBEDDED: LazyLock<KnownTargets> = LazyLock::new(|| {
 /// directory.
 fn load(store: &str, text: &str) -> anyhow::Result<Description> {
     let (mut own, document) = splitbrain_config::parse::<Description>(store, text)?;
-    let read = |name: &str| embedded_file(store, name);
+    let mut read = |name: &str| embedded_file(store, name);
 
     let Some(like) = own.general.like.take() else {
         let mut whole = to_json(&own);
-        inline_files(&mut whole, &read)?;
+        inline_files(&mut whole, &mut read)?;
         return Ok(from_json(&whole)?);
     };
 
     let base = load(&like, &embedded_file(&like, "target.yaml")?)?;
     let mut patch = document.root.written_in(&serde_json::to_value(own).expect("plain data"));
-    inline_files(&mut patch, &read)?;
+    inline_files(&mut patch, &mut read)?;
 
     let mut whole = to_json(&base);
     merge(&mut whole, &patch);

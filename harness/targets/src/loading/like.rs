@@ -4,17 +4,18 @@
 //! with one timeout changed. If the new target uses `addresses` instead of `run`, we also drop the
 //! inherited keys that only apply to local processes.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use serde_json::Value as Json;
-use splitbrain_config::{Document, DocumentError, Problem, from_json, similar};
-use splitbrain_results::input;
+use splitbrain_config::{Document, DocumentError, Problem, SEE_LIMITS, Size, from_json, similar};
 use splitbrain_results::nofollow::{Access, Dir};
 
 use super::anchor::anchor_files;
-use super::by_url;
+use super::limits::{self, Budget, Excess, NESTING_MAX};
 use super::spec::TargetSpec;
+use super::{as_written, by_url};
 use crate::description::merge::merge;
 use crate::description::{Description, LOCAL_KEYS, to_json};
 use crate::{KnownTargets, template};
@@ -37,20 +38,54 @@ pub struct Source<'a> {
     pub own: &'a Description,
 }
 
+/// The state of loading one target, with the files that it names.
+struct Loader<'k> {
+    kinds: &'k KnownTargets,
+    /// The file of each description that we are resolving, outermost first.
+    chain: Vec<PathBuf>,
+    budget: Budget,
+}
+
+impl<'k> Loader<'k> {
+    fn new(kinds: &'k KnownTargets) -> Loader<'k> {
+        Loader { kinds, chain: Vec::new(), budget: Budget::new() }
+    }
+}
+
 impl Source<'_> {
-    /// Returns the resolved description. `including` lists the files that led here through `like`,
-    /// to detect cycles.
-    pub fn resolve(
-        &self,
-        kinds: &KnownTargets,
-        including: &[PathBuf],
-    ) -> Result<Description, DocumentError> {
+    /// Returns the resolved description.
+    pub fn resolve(&self, kinds: &KnownTargets) -> Result<Description, DocumentError> {
+        self.resolve_with(&mut Loader::new(kinds))
+    }
+
+    fn resolve_with(&self, loader: &mut Loader<'_>) -> Result<Description, DocumentError> {
+        if loader.chain.len() > NESTING_MAX {
+            return Err(self.too_large("like", Excess::Nesting));
+        }
+        let services = &self.own.launch.services;
+        loader
+            .budget
+            .add_services(services.len())
+            .map_err(|why| self.too_large("services", why))?;
+
+        loader.chain.push(Path::new(&self.document.file).canonicalize().unwrap_or_default());
         let mut whole = match &self.own.general.like {
-            Some(like) => self.inherit(&self.base(like, kinds, including)?)?,
-            None => self.resolve_files(to_json(self.own))?,
+            Some(like) => self.inherit(&self.base(like, loader)?, loader)?,
+            None => self.resolve_files(to_json(self.own), loader)?,
         };
-        for (name, written) in &self.own.launch.services {
-            whole["services"][name] = self.resolve_service(name, written, kinds, including)?;
+        for (name, written) in services {
+            whole["services"][name] = self.resolve_service(name, written, loader)?;
+        }
+        loader.chain.pop();
+
+        // Every plan must be readable again. One that we have saved has passed this check already.
+        let is_outermost = loader.chain.is_empty();
+        if is_outermost
+            && !self.document.is_plan()
+            && let Some(excess) = Size::in_plan(&whole).excess_over(Size::PLAN_PART)
+        {
+            let message = format!("in a plan, this target and its files would take up {excess}");
+            return Err(self.too_large("include", message));
         }
 
         from_json(&whole).map_err(|why| {
@@ -64,30 +99,31 @@ impl Source<'_> {
         &self,
         name: &str,
         written: &Json,
-        kinds: &KnownTargets,
-        including: &[PathBuf],
+        loader: &mut Loader<'_>,
     ) -> Result<Json, DocumentError> {
         let source = Source { at: self.at.key("services"), ..*self };
+        let mut written = written.clone();
+        as_written::restore(&mut written, self.document.root.follow(&source.at.key(name)), &[]);
+
         let help = "write a target from `splitbrain list targets`, or `run` and `ready` for a single process";
         let mut spec: TargetSpec =
-            from_json(written).map_err(|why| source.error(name, why, help.into()))?;
+            from_json(&written).map_err(|why| source.error(name, why, help.into()))?;
 
         let mut description = match &spec.own {
-            Some(own) => {
-                Source { at: source.at.key(name), own, ..*self }.resolve(kinds, including)?
-            }
-            None if is_yaml(spec.kind.as_ref()) => source.base(&spec.kind, kinds, including)?,
-            None => return Ok(written.clone()),
+            Some(own) => Source { at: source.at.key(name), own, ..*self }.resolve_with(loader)?,
+            None if is_yaml(spec.kind.as_ref()) => source.base(&spec.kind, loader)?,
+            None => return Ok(written),
         };
         description.general.name.get_or_insert(name.to_string());
         if spec.nodes == 0 {
             spec.nodes = description.size().unwrap_or(1);
         }
-        Ok(serde_json::to_value(spec.with_description(description, kinds)).expect("plain data"))
+        let spec = spec.with_description(description, loader.kinds);
+        Ok(serde_json::to_value(spec).expect("plain data"))
     }
 
     /// Returns `base`, patched with the keys that are written here.
-    fn inherit(&self, base: &Description) -> Result<Json, DocumentError> {
+    fn inherit(&self, base: &Description, loader: &mut Loader<'_>) -> Result<Json, DocumentError> {
         // The tests must use the settings that the user wrote, not the safe ones that we ship.
         let mut base = base.clone();
         let exploration = &mut base.general.explore;
@@ -109,29 +145,31 @@ impl Source<'_> {
         let with_defaults = serde_json::to_value(own).expect("plain data");
         let written = self.document.root.follow(&self.at).written_in(&with_defaults);
 
-        merge(&mut whole, &self.resolve_files(written)?);
+        merge(&mut whole, &self.resolve_files(written, loader)?);
         Ok(whole)
     }
 
-    /// Makes paths to the user's files absolute, and inlines the included files.
-    fn resolve_files(&self, mut description: Json) -> Result<Json, DocumentError> {
+    /// Makes paths to the user's files absolute, and inlines the included files. `description` has
+    /// the keys that are written here.
+    fn resolve_files(
+        &self,
+        mut description: Json,
+        loader: &mut Loader<'_>,
+    ) -> Result<Json, DocumentError> {
+        as_written::restore(&mut description, self.document.root.follow(&self.at), &[]);
+
         let directory = self.directory();
         anchor_files(&mut description, directory);
 
         let help = "name a file in the target's directory";
-        inline_files(&mut description, &|name| read(&directory.join(name)))
+        inline_files(&mut description, &mut |name| read(&directory.join(name), &mut loader.budget))
             .map_err(|why| self.error("include", why, help.into()))?;
         Ok(description)
     }
 
     /// Returns the resolved description that `like` names: a known target, or else a file.
-    /// `including` lists the files that led here through `like`, to detect cycles.
-    fn base(
-        &self,
-        like: &str,
-        kinds: &KnownTargets,
-        including: &[PathBuf],
-    ) -> Result<Description, DocumentError> {
+    fn base(&self, like: &str, loader: &mut Loader<'_>) -> Result<Description, DocumentError> {
+        let kinds = loader.kinds;
         if let Some(kind) = kinds.get(like) {
             // A local target's driver expects its own users and tables.
             if self.own.has_pods()
@@ -155,16 +193,12 @@ impl Source<'_> {
         }
 
         let file = self.directory().join(like);
-        let mut chain = including.to_vec();
-        if let Ok(own_file) = Path::new(&self.document.file).canonicalize() {
-            chain.push(own_file);
-        }
-        if file.canonicalize().is_ok_and(|file| chain.contains(&file)) {
+        if file.canonicalize().is_ok_and(|file| loader.chain.contains(&file)) {
             let message = format!("`like: {like}` leads back to this target");
             return Err(self.error("like", message, "remove one `like` of the cycle".into()));
         }
 
-        in_file(&file, kinds, &chain)?.ok_or_else(|| {
+        load_file(&file, loader)?.ok_or_else(|| {
             let fallback =
                 "name a target from `splitbrain list targets`, or a .yaml file beside this one";
             let help = similar(like, kinds.names(), fallback).unwrap_or_default();
@@ -175,6 +209,10 @@ impl Source<'_> {
     /// Returns the directory that the description's paths are relative to.
     fn directory(&self) -> &Path {
         Path::new(&self.document.file).parent().unwrap_or(Path::new(""))
+    }
+
+    fn too_large(&self, key: &str, message: impl ToString) -> DocumentError {
+        self.error(key, message, SEE_LIMITS.to_string())
     }
 
     fn error(&self, key: &str, message: impl ToString, help: String) -> DocumentError {
@@ -251,28 +289,31 @@ pub fn is_yaml(file: &Path) -> bool {
 }
 
 /// Reads and resolves the description in a file; `None` if there is no such file.
-pub fn in_file(
-    file: &Path,
-    kinds: &KnownTargets,
-    including: &[PathBuf],
-) -> Result<Option<Description>, DocumentError> {
+pub fn in_file(file: &Path, kinds: &KnownTargets) -> Result<Option<Description>, DocumentError> {
+    load_file(file, &mut Loader::new(kinds))
+}
+
+fn load_file(file: &Path, loader: &mut Loader<'_>) -> Result<Option<Description>, DocumentError> {
     if !is_yaml(file) || !file.is_file() {
         return Ok(None);
     }
 
     let name = file.display().to_string();
-    let text = input::read_to_string(file).map_err(|error| {
+    let text = limits::read_yaml(file).map_err(|error| {
         DocumentError::about_file(
             &name,
             format!("cannot read the target: {error}"),
             "expected a YAML file in UTF-8",
         )
     })?;
-    reject_suite(&Document::parse(&name, &text)?)?;
+    let counted = loader.budget.add_yaml(text.len());
+    counted.map_err(|why| DocumentError::about_file(&name, why.to_string(), SEE_LIMITS))?;
 
-    let (own, document) = splitbrain_config::parse::<Description>(&name, &text)?;
+    let mut document = Document::parse(&name, &text)?;
+    reject_suite(&document)?;
+    let own: Description = document.value()?;
     let source = Source { document: &document, at: splitbrain_config::Path::root(), own: &own };
-    let mut whole = source.resolve(kinds, including)?;
+    let mut whole = source.resolve_with(loader)?;
 
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     whole.general.name = own.general.name.or(stem);
@@ -293,7 +334,7 @@ fn reject_suite(document: &Document) -> Result<(), DocumentError> {
 /// Replaces `include` with entries in `files`, so that a saved plan depends on no other file.
 pub(super) fn inline_files(
     description: &mut Json,
-    read: &dyn Fn(&str) -> anyhow::Result<String>,
+    read: &mut dyn FnMut(&str) -> anyhow::Result<String>,
 ) -> anyhow::Result<()> {
     let names = description.as_object_mut().and_then(|keys| keys.remove("include"));
     for name in names.iter().filter_map(Json::as_array).flatten().filter_map(Json::as_str) {
@@ -312,10 +353,16 @@ pub(super) fn inline_files(
 
 /// Reads an included file. We reject symbolic links: `validate` runs on untrusted suites, which
 /// could otherwise make it quote any of the user's files.
-fn read(file: &Path) -> anyhow::Result<String> {
+fn read(file: &Path, budget: &mut Budget) -> anyhow::Result<String> {
     let file = std::path::absolute(file)?;
     let (directory, name) =
         file.parent().zip(file.file_name()).ok_or_else(|| anyhow!("it is not a file"))?;
     let opened = Dir::trusted(directory).and_then(|directory| directory.file(name, Access::Read));
-    Ok(std::io::read_to_string(opened?)?)
+    let opened = opened?;
+
+    budget.add_included(usize::try_from(opened.metadata()?.len())?)?;
+    std::io::read_to_string(opened).map_err(|error| match error.kind() {
+        ErrorKind::InvalidData => anyhow!("it is not UTF-8 text; list any other file in `copies`"),
+        _ => error.into(),
+    })
 }

@@ -8,15 +8,18 @@
 //! - `catalog` loads the embedded descriptions, and `known_targets` holds them by name.
 //! - `like` resolves inheritance and included files, and `anchor` resolves paths to the user's
 //!   files.
+//! - `as_written` keeps the text of numbers, and `limits` refuses a target that is too large.
 //! - `problems` validates the resulting keys, and `placeholders` validates the names in templates.
 
 pub mod anchor;
+mod as_written;
 pub mod builtin_check;
 pub mod by_url;
 pub mod catalog;
 pub(crate) mod known_targets;
 mod layout;
 pub mod like;
+pub mod limits;
 mod placeholders;
 pub mod problems;
 pub(crate) mod spec;

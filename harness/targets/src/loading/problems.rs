@@ -23,9 +23,12 @@ use crate::description::{
     ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
     REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json,
 };
-use crate::template::{self, operators, shell};
+use crate::template::{self, mistakes, shell};
 use splitbrain_config::Problem;
 use splitbrain_results::nofollow;
+
+/// We stop collecting after this many problems, since we compare each with all earlier ones.
+const PROBLEMS_MAX: usize = 100;
 
 /// How many results [`VALIDATED`] holds.
 const VALIDATED_MAX: usize = 16;
@@ -176,24 +179,25 @@ fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -
     validator.check_request_pointers();
 
     validator.check_placeholders(&NameChecker { description, spec, switches });
-    validator.check_shell_operators();
+    validator.check_command_lines();
     validator.problems
 }
 
-/// Creates a problem at a key path. Within a list, a numeric key is an index.
+/// Creates a problem at a key path.
 fn problem(keys: &[&str], message: String) -> Problem {
+    Problem::new(key_path(keys), message).with_help("docs/reference/keys.md explains every key")
+}
+
+/// Converts keys to a path. Within a list, a numeric key is an index.
+fn key_path(keys: &[&str]) -> splitbrain_config::Path {
     let is_list = matches!(
         keys,
         ["kinds" | "ports" | "before" | "after" | "after-each", ..] | ["tasks", _, "steps", ..]
     );
-    let path = keys.iter().fold(splitbrain_config::Path::root(), |path, key| match key.parse() {
+    keys.iter().fold(splitbrain_config::Path::root(), |path, key| match key.parse() {
         Ok(index) if is_list => path.index(index),
         _ => path.key(key),
-    });
-    Problem {
-        help: Some("docs/reference/keys.md explains every key".into()),
-        ..Problem::new(path, message)
-    }
+    })
 }
 
 /// Collects one description's problems.
@@ -208,7 +212,7 @@ impl Validator<'_> {
     /// Adds a problem at a key path, unless we already have it.
     fn add(&mut self, keys: &[&str], message: impl Into<String>) {
         let problem = problem(keys, message.into());
-        if !self.problems.contains(&problem) {
+        if self.problems.len() < PROBLEMS_MAX && !self.problems.contains(&problem) {
             self.problems.push(problem);
         }
     }
@@ -633,7 +637,9 @@ impl Validator<'_> {
         let Some(text) = pointer else { return };
         if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
             // People often write a jq or JSONPath expression instead, such as `$.data.value`.
-            let meant = text.trim_start_matches(['$', '.']).replace('.', "/");
+            let parts = text.trim_start_matches('$').split(['.', '[', ']']);
+            let parts = parts.map(|part| part.trim_matches(['\'', '"']));
+            let meant = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/");
             self.add(path, format!("`{text}` is not a JSON pointer; write `/{meant}`"));
         }
     }
@@ -647,13 +653,13 @@ impl Validator<'_> {
         });
     }
 
-    fn check_shell_operators(&mut self) {
+    fn check_command_lines(&mut self) {
         let mut json = to_json(self.description);
         keys::visit(&mut json, &mut |path, scope, text| {
-            if keys::is_command_line(path, scope)
-                && let Some(found) = operators::problem(text)
+            if (keys::is_command_line(path, scope) || path == ["disk"])
+                && let Some(found) = mistakes::problem(text)
             {
-                self.problems.push(Problem { help: found.help, ..problem(path, found.message) });
+                self.problems.push(Problem { path: key_path(path), ..found });
             }
         });
     }

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use splitbrain_config::{Document, DocumentError};
+use splitbrain_config::{Document, DocumentError, Limits};
 
 use super::like::Source;
+use super::limits;
 use super::problems::problems;
 use super::spec::{DEFAULT_NODES, TargetSpec};
 use crate::KnownTargets;
@@ -16,7 +17,7 @@ pub fn text_of(file: &Path) -> Option<String> {
     // Leave pipes and oversized files to the suite reader. A pipe can only be read once, and that
     // reader reports files that are too large.
     let metadata = std::fs::metadata(file).ok()?;
-    if !metadata.is_file() || metadata.len() > splitbrain_config::FILE_MAX as u64 {
+    if !metadata.is_file() || metadata.len() > Limits::FILE.bytes as u64 {
         return None;
     }
 
@@ -37,10 +38,14 @@ pub fn parse(file: &Path, text: &str, kinds: &KnownTargets) -> Result<TargetSpec
     let (own, mut document) =
         splitbrain_config::parse::<Description>(&file.display().to_string(), text)?;
     let source = Source { document: &document, at: splitbrain_config::Path::root(), own: &own };
-    let whole = source.resolve(kinds, &[])?;
+    let whole = source.resolve(kinds)?;
 
     let nodes = whole.size().unwrap_or(DEFAULT_NODES);
     let spec = TargetSpec { nodes, ..TargetSpec::named("") }.with_description(whole, kinds);
+    if let Some(problem) = limits::problem(&spec, kinds) {
+        return Err(document.error(problem));
+    }
+
     let kind = spec.kind_in(kinds).expect("the target has its own description");
     let switches = kind.general.switches.as_deref().unwrap_or_default();
 

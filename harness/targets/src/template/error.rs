@@ -12,6 +12,8 @@ pub enum TemplateError {
     UnclosedQuote(String),
     #[error("unclosed quote in the setting `{0}`")]
     UnclosedQuoteInSetting(String),
+    #[error("a word in the setting `{0}` starts with `#`; put it in quotes, or remove the comment")]
+    CommentInSetting(String),
     #[error("expected a command line, but `{0}` expands to nothing")]
     EmptyCommand(String),
     #[error(

@@ -8,12 +8,15 @@
 //! `{value:number}` is the JSON number 7 rather than a string, and `{value:literal}` is the text
 //! `{value}`.
 //!
-//! This file expands text, URLs and JSON. `shell` keeps values from becoming code, and
-//! [`operators`] finds command lines that would need a shell.
+//! This file expands text, URLs and JSON. [`words`] splits command lines, [`mistakes`] finds those
+//! that would not do what they seem to, and `shell` keeps values from becoming code.
 
 mod error;
-pub mod operators;
+pub(crate) mod exact_number;
+pub mod mistakes;
+mod operators;
 pub(crate) mod shell;
+pub mod words;
 
 use std::path::Path;
 
@@ -21,9 +24,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value as Json;
+use serde_json::value::RawValue;
 use splitbrain_results::secret;
 
 pub use error::TemplateError;
+pub use exact_number::Exact;
 
 /// Looks up the value of a name.
 pub(crate) type Values<'a> = &'a dyn Fn(&str) -> Option<Json>;
@@ -132,6 +137,13 @@ pub(super) fn path(name: &str) -> Option<String> {
     Some(percent_decode_str(name.strip_prefix(FILE)?).decode_utf8_lossy().into_owned())
 }
 
+/// Decodes the paths in a template, and leaves its other placeholders as they are.
+pub fn with_paths(text: &str) -> String {
+    replace(text, |placeholder| {
+        path(placeholder.name).unwrap_or_else(|| placeholder.renamed(placeholder.name))
+    })
+}
+
 /// Reads every environment variable that a template uses. Fails if one is not set.
 pub fn require_environment(text: &str) -> Result<(), TemplateError> {
     let mut variables = names(text).into_iter().filter_map(|name| name.strip_prefix(ENVIRONMENT));
@@ -193,9 +205,19 @@ pub(super) fn names_in(json: &Json) -> Vec<&str> {
 pub fn plain(value: &Json) -> String {
     match value {
         Json::Null => String::new(),
-        Json::String(text) => text.clone(),
+        Json::String(text) => {
+            exact_number::decode(text).map_or(text.as_str(), RawValue::get).into()
+        }
         other => other.to_string(),
     }
+}
+
+/// Returns whether a response has the value that a matcher wants. Their types may differ, and
+/// `3.10` matches both that text and the number 3.1.
+pub fn is_same(found: &Json, wanted: &Json) -> bool {
+    let wanted = plain(wanted);
+    plain(found) == wanted
+        || (found.is_number() && wanted.parse().ok().as_ref() == found.as_number())
 }
 
 fn filtered(value: Json, filter: Option<&str>) -> Json {
@@ -266,6 +288,12 @@ mod tests {
         let path = "/My Projects/{key}/it's $(x).py";
         assert_eq!(text(&from_path(Path::new(path)), &values), path);
         assert_eq!(from_path(Path::new("/opt/kv-1.2/kv")), "/opt/kv-1.2/kv");
+    }
+
+    #[test]
+    fn a_wanted_number_matches_its_text_and_its_value() {
+        assert!(is_same(&json!("3.10"), &json!("3.10")) && is_same(&json!(3.1), &json!("3.10")));
+        assert!(!is_same(&json!("3.1"), &json!("3.10")) && !is_same(&json!(null), &json!("x")));
     }
 
     #[test]

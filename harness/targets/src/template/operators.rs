@@ -1,19 +1,8 @@
 //! Finds shell operators in command lines. Commands run without a shell, so `a && b` would pass
 //! `&&` and `b` as arguments to `a`, and succeed without running `b`.
 
-use splitbrain_config::{Path, Problem};
-
-/// Returns a problem with an empty path if `line` has a shell operator outside of quotes.
-pub fn problem(line: &str) -> Option<Problem> {
-    let operator = first_operator(line)?;
-    let message = format!("`{operator}` needs a shell, but commands run without one");
-
-    let mut problem = Problem::new(Path::root(), message);
-    problem.help("write `sh -c '...'`, or put quotes around it if it is an argument");
-    Some(problem)
-}
-
-fn first_operator(line: &str) -> Option<&'static str> {
+/// Returns the first shell operator outside of quotes.
+pub(super) fn first_operator(line: &str) -> Option<&'static str> {
     let unquoted = mask_quoted(line);
     if unquoted.starts_with("! ") {
         return Some("!");
@@ -37,7 +26,7 @@ fn operator_in(word: &str) -> Option<&'static str> {
 }
 
 /// Replaces quotes, and every quoted or escaped character, with an underscore.
-fn mask_quoted(line: &str) -> String {
+pub(super) fn mask_quoted(line: &str) -> String {
     let mut masked = String::new();
     let mut quote = None;
     let mut characters = line.chars();

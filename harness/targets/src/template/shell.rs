@@ -10,6 +10,11 @@ const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 /// Programs that hand the argument of `-c` to a shell.
 const SHELL_CALLERS: [&str; 4] = ["su", "runuser", "flock", "script"];
 
+/// Returns whether a program, given by its name or path, is a shell.
+pub(crate) fn is_shell(program: &str) -> bool {
+    is_one_of(program, &SHELLS)
+}
+
 fn is_one_of(word: &str, programs: &[&str]) -> bool {
     programs.contains(&word.rsplit('/').next().unwrap_or(word))
 }

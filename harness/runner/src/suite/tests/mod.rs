@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use indoc::indoc;
 use serde_json::json;
-use splitbrain_config::{Path, from_json};
-use splitbrain_targets::loading::TargetSpec;
+use splitbrain_config::{Limits, Path, from_json};
+use splitbrain_targets::loading::{TargetSpec, limits as target_limits};
 use splitbrain_workloads::WorkloadSpec;
 
 pub(super) use super::testing::kinds;
@@ -55,6 +55,7 @@ fn the_built_in_suite_is_valid() {
 fn the_reference_names_every_key_default_and_limit() {
     let reference = concat!(
         include_str!("../../../../../docs/reference/suites.md"),
+        include_str!("../../../../../docs/reference/limits.md"),
         include_str!("../../../../../docs/reference/keys.md"),
         include_str!("../../../../../docs/reference/faults.md")
     );
@@ -89,7 +90,13 @@ fn the_reference_names_every_key_default_and_limit() {
         ("faults per run", format!("at most {}", limits::FAULTS_MAX)),
         ("tests", format!("at most {}", limits::RUNS_MAX)),
         ("names", format!("1 to {} characters", limits::NAME_MAX)),
-        ("a file", format!("at most {} bytes", splitbrain_config::FILE_MAX)),
+        ("`alongside`", format!("at most {}", limits::ALONGSIDE_MAX)),
+        ("a suite or target file", format!("{} MiB", Limits::FILE.bytes >> 20)),
+        ("a saved plan", format!("{} MiB", Limits::PLAN.bytes >> 20)),
+        ("`include`", format!("{} MiB", target_limits::INCLUDED_MAX >> 20)),
+        ("services", format!("at most {}", target_limits::SERVICES_MAX)),
+        ("processes", format!("at most {}", target_limits::PROCESSES_MAX)),
+        ("patches in `when`", format!("at most {}", target_limits::PATCHES_MAX)),
         ("`acknowledged`", format!("1 to {}", limits::ACKNOWLEDGED_MAX)),
     ] {
         words.push(format!("| {what} | {value} |"));
@@ -114,7 +121,7 @@ fn the_reference_names_every_key_default_and_limit() {
         format!("waits {} s at most", splitbrain_faults::MAX_WAIT.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();
-    assert!(missing.is_empty(), "docs/reference/suites.md lacks {missing:#?}");
+    assert!(missing.is_empty(), "docs/reference/ lacks {missing:#?}");
 }
 
 /// Returns the keys in some YAML text, each in backticks.

@@ -4,7 +4,7 @@ use splitbrain_config::{Path, Problems};
 use splitbrain_record::CheckName;
 use splitbrain_targets::description::keys;
 use splitbrain_targets::loading::NameChecker;
-use splitbrain_targets::template::operators;
+use splitbrain_targets::template::{mistakes, words};
 
 use super::check_name;
 use crate::suite::checks::{Check, CheckSpec};
@@ -44,13 +44,13 @@ fn check_definition(
 ) {
     check_name(problems, path.clone(), "check", name);
 
-    if shlex::split(&check.command).is_none_or(|words| words.is_empty()) {
+    if words::split(&check.command).is_none_or(|words| words.is_empty()) {
         problems
             .add(path.clone(), format!("the check script `{name}` has no valid command line"))
             .label("expected a program and its arguments, with every quote closed")
             .help("for example, write `python3 check.py {run} {all.client}`");
     }
-    problems.add_under(path, operators::problem(&check.command).into_iter().collect::<Vec<_>>());
+    problems.add_under(path, mistakes::problem(&check.command).into_iter().collect::<Vec<_>>());
     for problem in known.unknown_in(&check.command, keys::CHECK) {
         problems.add(path.clone(), problem).help("docs/reference/targets.md lists the names");
     }

@@ -5,7 +5,7 @@ use splitbrain_config::{Path, Problems, one_of};
 use splitbrain_record::{CheckName, Diagnostic};
 use splitbrain_targets::description::{Description, keys};
 use splitbrain_targets::loading::NameChecker;
-use splitbrain_targets::template::operators;
+use splitbrain_targets::template::mistakes;
 use splitbrain_workloads::{CommandsSpec, WorkloadSpec};
 
 use crate::suite::template::{self, TestCommand};
@@ -91,7 +91,7 @@ fn check_parameters(
     }
     problems.add_under(
         &path.key("run"),
-        spec.run.as_deref().and_then(operators::problem).into_iter().collect::<Vec<_>>(),
+        spec.run.as_deref().and_then(mistakes::problem).into_iter().collect::<Vec<_>>(),
     );
 
     if spec.repeat && spec.run.is_none() {

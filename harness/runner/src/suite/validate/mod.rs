@@ -11,6 +11,7 @@ mod names;
 mod overlap;
 mod regions;
 mod schedule;
+pub(super) mod size;
 mod steps;
 mod target;
 pub(super) mod unused;
@@ -37,7 +38,10 @@ use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 
 /// Returns all problems in a suite. Its targets must already be resolved.
 pub fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
-    let mut problems = Problems::default();
+    let mut problems = Problems(size::count_problems(suite));
+    if !problems.0.is_empty() {
+        return problems.0;
+    }
     let root = Path::root();
 
     check_version(&mut problems, suite.version);
@@ -49,7 +53,7 @@ pub fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
     let Defaults { clients, rate, duration, timeout, .. } = suite.defaults;
     let path = root.key("defaults");
     check_load(&mut problems, &path, Some(clients), Some(rate), Some(duration), Some(timeout));
-    check_run_count(&mut problems, suite);
+    check_has_content(&mut problems, suite);
 
     let is_convergent = |run: &Run| run.level(suite).is_some_and(|level| level.is_convergent());
     let has_convergent_level = suite.consistency.is_some_and(|level| level.is_convergent());
@@ -84,16 +88,11 @@ fn check_version(problems: &mut Problems, version: u32) {
     }
 }
 
-fn check_run_count(problems: &mut Problems, suite: &Suite) {
-    let path = Path::root().key("tests");
-    let count = suite.tests.len();
-    if count == 0 && suite.target.is_none() {
+fn check_has_content(problems: &mut Problems, suite: &Suite) {
+    if suite.tests.is_empty() && suite.target.is_none() {
         problems
-            .add(path, "a suite needs a target, or at least one test")
+            .add(Path::root().key("tests"), "a suite needs a target, or at least one test")
             .help("a test is `- name: first`, `workload: register`, and its `faults`");
-    } else if count > limits::RUNS_MAX {
-        let message = format!("a suite can have at most {} tests, got {count}", limits::RUNS_MAX);
-        problems.add(path, message).help("split it into several suites");
     }
 }
 

@@ -41,7 +41,6 @@ pub(super) fn check(
 
     let sidecars = description.numbered_sidecars(target.nodes + target.spares());
     super::overlap::check(problems, run_path, run, &sidecars);
-    check_count(problems, run_path, run, duration);
 }
 
 /// Checks what the faults in `faults` and in `steps` have in common. `has_source` is whether an
@@ -100,24 +99,6 @@ fn last_selectable(spec: &FaultSpec, target: &TargetSpec) -> u16 {
         Some(Selector::Node(node)) if selectable.contains(&node) => node.0.max(members),
         _ if victims == VictimKinds::LinkEnds => selectable.last().map_or(members, |last| last.0),
         _ => members,
-    }
-}
-
-/// Returns how many faults a run has, counting all repetitions and the most that its mix can draw.
-pub(super) fn count_faults(run: &Run, duration: Time) -> usize {
-    let repetitions = run.faults.iter().map(|spec| plan::repetitions(&spec.schedule, duration));
-    let scheduled = repetitions.fold(0, usize::saturating_add);
-    let in_steps: usize = run.steps.iter().map(|step| step.times() * step.faults.len()).sum();
-    scheduled + in_steps + run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most))
-}
-
-fn check_count(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {
-    let planned = count_faults(run, duration);
-    if planned > limits::FAULTS_MAX {
-        problems
-            .add(run_path.key("faults"), format!("{planned} faults are planned"))
-            .label(format!("expected at most {} faults in one test", limits::FAULTS_MAX))
-            .help("make `every` longer, or lower `repeat`");
     }
 }
 

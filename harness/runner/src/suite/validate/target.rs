@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_config::{Path, Problems, one_of, similar};
+use splitbrain_config::{Path, Problem, Problems, one_of, similar};
 use splitbrain_faults::Feature;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::{Description, Quantity, Scope, Setting, keys};
 use splitbrain_targets::loading::{NameChecker, SPARES, TargetSpec, builtin_check, like, problems};
-use splitbrain_targets::template::operators;
+use splitbrain_targets::template::mistakes;
 
 use super::names::{Clusters, Configured, all_faults};
 use crate::suite::fault::FaultSpec;
@@ -19,17 +19,10 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         report_unknown_target(problems, path.name(&spec.kind), &spec.kind, kinds);
         return;
     };
-    // The user's own description has its keys at `path`. A known target has them below its name, as in
-    // `target: { store: { nodes: 3 } }`.
     let has_own_description = spec.own.is_some();
-    let keys_path = if has_own_description { path.clone() } else { path.key(&spec.kind) };
+    let keys_path = keys_path(path, spec);
     let problems_before = problems.0.len();
-
-    let message = format!("a cluster of {} nodes is out of range", spec.nodes);
-    let range = 1..=limits::NODES_MAX;
-    if let Some(problem) = problems.range(keys_path.key("nodes"), message, spec.nodes, range) {
-        problem.help("each node is a process on this machine");
-    }
+    problems.0.extend(size_problem(path, spec));
 
     let switches = description.general.switches.as_deref().unwrap_or_default();
     let has_valid_size = problems.0.len() == problems_before;
@@ -61,6 +54,20 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
             kinds,
         );
     }
+}
+
+/// Returns where the target at `path` has its keys. The user's own description has them right there.
+/// A known target has them below its name, as in `target: { store: { nodes: 3 } }`.
+fn keys_path(path: &Path, spec: &TargetSpec) -> Path {
+    if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) }
+}
+
+/// Returns a problem if the target at `path` has too few or too many nodes.
+pub(super) fn size_problem(path: &Path, spec: &TargetSpec) -> Option<Problem> {
+    let mut problems = Problems::default();
+    let message = format!("a cluster of {} nodes is out of range", spec.nodes);
+    problems.range(keys_path(path, spec).key("nodes"), message, spec.nodes, 1..=limits::NODES_MAX);
+    Some(problems.0.pop()?.with_help("each node is a process on this machine"))
 }
 
 /// Reports that `name` is neither a known target nor a target file.
@@ -284,10 +291,8 @@ pub(super) fn check_commands(
 ) {
     for (path, spec) in all_faults(path, run) {
         for (key, line) in &spec.fault.needs().commands {
-            problems.add_under(
-                &path.key(key),
-                operators::problem(line).into_iter().collect::<Vec<_>>(),
-            );
+            problems
+                .add_under(&path.key(key), mistakes::problem(line).into_iter().collect::<Vec<_>>());
             for problem in known.unknown_in(line, keys::FAULT) {
                 problems
                     .add(path.key(key), problem)
