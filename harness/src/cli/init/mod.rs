@@ -16,6 +16,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
+use splitbrain_record::page::quoted;
 use splitbrain_record::{Diagnostic, units};
 use splitbrain_reports::text::wrapped;
 use splitbrain_results::directory;
@@ -131,7 +132,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 
         let nodes = units::counted(plan.target.nodes.into(), "node");
         print(&format!("ok: {nodes} started, and a written value was read back\n"));
-        print(&format!("next: splitbrain run {}\n", args.file.display()));
+        print(&format!("next: {}\n", run_command(args)));
         Ok(ExitCode::Pass)
     })
 }
@@ -169,7 +170,15 @@ fn advice(key: &str, text: &str, args: &Args) -> String {
         }
         _ => format!("correct `{key}` at {file}:{}", file::line_of(text, key)),
     };
-    format!("next: {step}, then splitbrain run {file}")
+    format!("next: {step}, then {}", run_command(args))
+}
+
+/// Returns the shell command that runs the suite.
+fn run_command(args: &Args) -> String {
+    let file = args.file.to_string_lossy();
+    // Otherwise the name would be taken for an option.
+    let prefix = if file.starts_with('-') { "./" } else { "" };
+    format!("splitbrain run {}", quoted(&format!("{prefix}{file}")))
 }
 
 /// Returns the names of all embedded examples that are directories.
@@ -452,19 +461,57 @@ fn or_prompt(
 
 /// Parses `METHOD PATH [BODY]` into a request for the target description.
 fn parse_request(line: &str) -> Result<Json, Failure> {
-    let mut fields = line.trim().splitn(3, ' ');
-    let method = fields.next().unwrap_or_default();
-    let path = match fields.next() {
-        Some(path) if ["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method) => path,
-        _ => {
-            let problem = format!("expected a request such as `GET /keys/{{key}}`, got `{line}`");
-            return Err(Failure::usage(problem));
-        }
-    };
+    let (method, rest) = first_word(line);
+    let (path, body) = first_word(rest);
+    let method = method.to_uppercase();
+    if path.is_empty() || !["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method.as_str()) {
+        let problem = format!("expected a request such as `GET /keys/{{key}}`, got `{line}`");
+        return Err(Failure::usage(problem));
+    }
 
     let mut request = json!({ method: path });
-    if let Some(body) = fields.next() {
-        request["body"] = serde_json::from_str(body).unwrap_or_else(|_| json!(body));
+    match serde_json::from_str::<Json>(body) {
+        // A map is easier to edit than text. But a string would lose its quotes, and a float its digits.
+        Ok(json) if !json.is_string() && !json.is_null() && !has_float(&json) => {
+            request["body"] = json;
+        }
+        Ok(_) => {
+            request["body"] = json!(body);
+            request["headers"] = json!({ "content-type": "application/json" });
+        }
+        Err(_) if body.is_empty() => {}
+        Err(_) => request["body"] = json!(body),
     }
     Ok(request)
+}
+
+/// Splits a text into its first word and the rest.
+fn first_word(text: &str) -> (&str, &str) {
+    let text = text.trim();
+    let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+    (word, rest.trim_start())
+}
+
+fn has_float(json: &Json) -> bool {
+    match json {
+        Json::Array(items) => items.iter().any(has_float),
+        Json::Object(map) => map.values().any(has_float),
+        other => other.is_f64(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_is_sent_as_it_was_typed() {
+        let body = |line| parse_request(line).ok().unwrap()["body"].clone();
+
+        assert_eq!(body(r#"POST /read "{key}""#), r#""{key}""#);
+        assert_eq!(body(r#"PUT /a {"v": 3.10}"#), r#"{"v": 3.10}"#);
+        assert_eq!(body("put  /a  {value}"), "{value}");
+        assert_eq!(body(r#"PUT /a {"v": "{value}"}"#), json!({ "v": "{value}" }));
+        assert_eq!(body("GET /a"), Json::Null);
+    }
 }

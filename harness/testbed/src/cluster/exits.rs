@@ -207,6 +207,9 @@ impl Cluster {
         if node != self.topology.first() && super::seed::is_unawaited(self.target.description()) {
             failure.details += "\n  = help: if this node needs a running seed, add `one-by-one: first-start` to the target";
         }
+        if self.target.description().dials_own_client_address() {
+            failure.details += "\n  = help: the target has no `{peer}`, so a node's own entry in `{all.dial}` is its client address. If the node listens there for its peers, write `{all.peer}` instead";
+        }
         failure.to_string()
     }
 
