@@ -1,1 +1,163 @@
-//! Correct stores that use ordinary features of HTTP pass.
+//! Correct stores that use ordinary features of HTTP pass, and a report shows what a store really said.
+//!
+//! All of them are `http_store.py` with different habits.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use indoc::formatdoc;
+use tempfile::TempDir;
+
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, ends};
+use crate::program;
+
+const REQUESTS: &str = r#"
+  http:
+    read: { GET: "/kv/{key}", value: /value, version: "header:ETag" }
+    write: { PUT: "/kv/{key}", body: "{value}" }
+    list: { GET: "/list/{key}", values: /values }
+    compare-and-set:
+      PUT: "/kv/{key}"
+      body: "{value}"
+      headers: { If-Match: "{version}" }
+      create: { headers: { If-None-Match: "*" } }"#;
+
+const SET: &str = "workload: set";
+const REGISTERS_AND_SET: &str = "workload: { register: { keys: 2 } }, alongside: [set]";
+
+fn directory_with_store() -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("http_store.py"), include_str!("http_store.py")).unwrap();
+    directory
+}
+
+/// Returns a suite with one test. `target` says where the store is.
+fn suite(target: &str, test: &str) -> String {
+    formatdoc! {"
+        suite: http
+        target:
+          {target}{REQUESTS}
+        defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 2s }}
+        tests:
+        - {{ name: only, {test} }}
+    "}
+}
+
+fn with_habits(habits: &str) -> String {
+    format!("nodes: 1\n  run: python3 http_store.py {{client}} {habits}")
+}
+
+fn with_cursor(suite: &str) -> String {
+    suite.replace(r#""/list/{key}","#, r#""/list/{key}?from={cursor}", next: /next,"#)
+}
+
+#[test]
+fn a_store_with_compression_cookies_etags_links_and_aborts_passes() {
+    let directory = directory_with_store();
+    let target = with_habits("gzip login link aborts") + "\n  login: { POST: /login }";
+    ends(directory.path(), &suite(&target, REGISTERS_AND_SET), PASS, &["aborted"]);
+
+    let run = directory.path().join("runs/latest/only");
+    assert!(!run.join("exchanges.jsonl").exists(), "a run without a proof keeps no exchanges");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_client_with_a_cookie_logs_in_once() {
+    let directory = directory_with_store();
+    let target = with_habits("login") + "\n  login: { POST: /login }";
+    ends(directory.path(), &suite(&target, SET), PASS, &[]);
+
+    let log = directory.path().join("runs/latest/only/nodes/n1/stdout.log");
+    let logins = fs::read_to_string(log).unwrap().matches("logged in").count();
+    assert!((1..50).contains(&logins), "{logins}");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_listing_follows_its_cursor_and_still_shows_a_loss() {
+    let correct = with_cursor(&suite(&with_habits("cursor"), SET));
+    ends(directory_with_store().path(), &correct, PASS, &[]);
+
+    let lossy = with_cursor(&suite(&with_habits("cursor unstored"), SET));
+    ends(directory_with_store().path(), &lossy, FAIL, &["writes lost"]);
+}
+
+#[test]
+fn a_failure_without_faults_quotes_the_response_that_we_took_for_an_acknowledgement() {
+    let directory = directory_with_store();
+    let expected = ["check the target first", "> PUT /kv/s%2F", r#"< 200 {"stored": false}"#];
+    ends(directory.path(), &suite(&with_habits("unstored"), SET), FAIL, &expected);
+
+    let proof = ["as they were sent", "> GET /list/s%2F", r#"< 200 {"stored": false}"#];
+    program::ends(directory.path(), "check runs/latest/only", FAIL, &proof);
+}
+
+#[test]
+#[ignore = "long"]
+fn an_error_with_status_200_is_not_an_acknowledgement() {
+    let suite = suite(&with_habits("err"), SET);
+    ends(directory_with_store().path(), &suite, PASS, &["ForwardToLeader"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn status_202_is_an_acknowledgement_only_if_the_target_says_so() {
+    let target = with_habits("accepted") + "\n  timeouts: { settle: 2s }";
+    let advice = "ok: { status: [200, 202] }";
+    ends(directory_with_store().path(), &suite(&target, SET), ENVIRONMENT, &[advice]);
+
+    let advised = format!("{target}\n  {advice}");
+    ends(directory_with_store().path(), &suite(&advised, SET), PASS, &[]);
+}
+
+/// A store that the test started, and not Splitbrain.
+struct ExternalStore {
+    process: Child,
+    port: String,
+}
+
+impl ExternalStore {
+    /// Starts the store with a new self-signed certificate, which it saves as `trusted.pem`.
+    fn start(directory: &Path) -> ExternalStore {
+        let script = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=store -keyout key.pem \
+                      -out trusted.pem && cat key.pem trusted.pem >server.pem";
+        let created =
+            Command::new("sh").args(["-c", script]).current_dir(directory).output().unwrap();
+        assert!(created.status.success(), "{created:?}");
+
+        let mut command = Command::new("python3");
+        command.args(["http_store.py", "127.0.0.1:0", "tls"]).current_dir(directory);
+        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
+        let port = BufReader::new(process.stdout.as_mut().unwrap()).lines().next();
+        ExternalStore { port: port.unwrap().unwrap(), process }
+    }
+}
+
+impl Drop for ExternalStore {
+    fn drop(&mut self) {
+        self.process.kill().ok();
+        self.process.wait().ok();
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn a_server_that_we_did_not_start_must_have_a_trusted_certificate() {
+    let directory = directory_with_store();
+    let store = ExternalStore::start(directory.path());
+    let address = format!("127.0.0.1:{}", store.port);
+    let refusal = ["untrusted-certificate", "ca-certificate"];
+
+    let external = format!("addresses: [{address}]\n  tls: true");
+    let with_login = with_habits("") + &format!("\n  login: {{ POST: 'https://{address}/login' }}");
+    for target in [external, with_login] {
+        let target = target + "\n  timeouts: { settle: 2s }";
+        ends(directory.path(), &suite(&target, SET), ENVIRONMENT, &refusal);
+
+        let trusting = target + "\n  ca-certificate: trusted.pem";
+        ends(directory.path(), &suite(&trusting, SET), PASS, &[]);
+    }
+}

@@ -338,6 +338,11 @@ impl RunDirectory {
         self.path.join("events.jsonl")
     }
 
+    /// The requests and responses behind the history's operations.
+    pub fn exchanges(&self) -> PathBuf {
+        self.path.join("exchanges.jsonl")
+    }
+
     /// The times at which the nodes' logs grew.
     pub fn log_index(&self) -> PathBuf {
         self.path.join("log-index.txt")

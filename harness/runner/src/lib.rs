@@ -10,6 +10,7 @@
 
 pub mod batch;
 pub mod evaluate;
+pub mod exchanges;
 pub mod images;
 pub mod inputs;
 pub mod panics;

@@ -13,6 +13,7 @@ use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::input;
 use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::{read_events, read_history};
+use splitbrain_runner::exchanges::read_proofs;
 use splitbrain_search::findings::read_detail;
 
 use super::screen::print_export;
@@ -181,7 +182,8 @@ fn required_detail(suite: &SuiteDirectory, run: &RunRecord) -> Result<RunDetail,
     let unreadable = |error| Failure::usage(format!("{error:#}"));
     let history = read_history(&directory.history()).map_err(unreadable)?;
     let events = read_events(&directory.events()).map_err(unreadable)?;
-    Ok(RunDetail { history, events })
+    let exchanges = read_proofs(&directory, run, &history);
+    Ok(RunDetail { history, events, exchanges })
 }
 
 /// Returns a summary's only run or, if there are several, the first run with the worst result.

@@ -12,11 +12,10 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::RequestError::{self, Permanent, Transient};
-use super::client::exchange;
-use super::description::request::{Request, Response};
+use super::client::{advice, connections, curl, exchange};
+use super::description::{Request, Response};
 use super::names::Names;
 use super::{Target, Topology, template};
-use crate::client::http::curl_words;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
@@ -84,7 +83,9 @@ impl Target {
         let limit = self.description().timeouts().command;
         let request =
             DirectRequest { target: self, request: step, names, address, key: None, limit };
-        let words = curl_words(&request.build_http()?.build().ok()?, &self.description().client)?;
+        let built = request.build_http()?;
+        let is_for_node = connections::is_for_node(&built, &request.base(), topology);
+        let words = curl::words(&built, self.description(), is_for_node)?;
         Some(words.iter().map(|word| secret::masked(word)).collect())
     }
 }
@@ -154,19 +155,25 @@ impl DirectRequest<'_> {
         driver.query(self.address, operation, parameters, self.limit).await
     }
 
-    fn build_http(&self) -> Option<reqwest::RequestBuilder> {
-        let description = self.target.description();
-        let base = description.base(self.address);
-        let headers = &description.client.headers;
+    fn base(&self) -> String {
+        self.target.description().base(self.address)
+    }
+
+    /// Returns `None` if the request is not a valid HTTP request.
+    fn build_http(&self) -> Option<reqwest::Request> {
+        let headers = &self.target.description().client.headers;
         let values = |name: &str| self.http_value(name);
-        let client = &self.target.direct_client;
-        self.request.build(client, (&base, headers), &values, self.limit)
+        let client = self.target.direct_connections.client();
+        self.request.build(client, (&self.base(), headers), &values, self.limit)?.build().ok()
     }
 
     async fn send_http(&self) -> Result<Response, RequestError> {
-        let answer = exchange::send(self.build_http().expect("the request has a method")).await;
-        answer.map_err(|outcome| match outcome {
-            Outcome::Fail(_) => Permanent("its URL or one of its headers is not valid".to_string()),
+        let invalid = || Permanent("its URL or one of its headers is not valid".to_string());
+        let built = self.build_http().ok_or_else(invalid)?;
+
+        let routed = self.target.direct_connections.route(built, &self.base(), self.names.topology);
+        exchange::send(routed).await.map_err(|outcome| match outcome {
+            Outcome::Fail(_) => advice::for_outcome(&outcome).map_or_else(invalid, Permanent),
             _ => Transient(format!("no response within {} ms", self.limit.as_millis())),
         })
     }

@@ -45,6 +45,7 @@ mod topology;
 use async_trait::async_trait;
 pub use replaced::OWN_PROGRAM;
 use splitbrain_history::operation::{NodeId, Op, Outcome};
+use splitbrain_record::Exchange;
 pub use splitbrain_record::GroupId;
 
 pub use client::prefix::KeyPrefix;
@@ -107,6 +108,16 @@ pub trait Client: Send {
     /// Returns the store's last response, for error messages.
     fn last_answer(&self) -> String {
         "no text".to_string()
+    }
+
+    /// Returns the last operation's requests and responses, once.
+    fn take_exchanges(&mut self) -> Vec<Exchange> {
+        Vec::new()
+    }
+
+    /// Returns whether the last operation was a listing whose keys changed between its pages.
+    fn is_torn(&self) -> bool {
+        false
     }
 
     /// Returns a `curl` command that sends the same request, if the store uses HTTP.

@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
 
 use super::description::Description;
-use super::description::request::{Request, Response};
+use super::description::{Request, Response};
 use super::{Topology, template};
 use crate::RequestError;
 

@@ -25,12 +25,15 @@ use splitbrain_results::nofollow::Dir;
 use splitbrain_results::{secret, temporary, url_password};
 use tempfile::TempDir;
 
+use super::client::conflicts::Conflicts;
+use super::client::connections::Connections;
 use super::client::driver::{DriverClient, DriverNode};
-use super::client::http::{self, HttpClient};
+use super::client::http::{Attempt, HttpClient};
 use super::client::prefix::{KeyPrefix, PrefixedClient};
+use super::client::tls::Tls;
 use super::description::node_kinds::{self, NodeKind};
-use super::description::request::{Request, Response, ResponseCheck};
 use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
+use super::description::{Request, Response, ResponseCheck};
 use super::loading::catalog;
 use super::loading::spec::TargetSpec;
 use super::names::Names;
@@ -77,8 +80,10 @@ pub struct Target {
     services: BTreeMap<String, Arc<Target>>,
     /// This target with other settings, each opened once.
     variants: parking_lot::Mutex<BTreeMap<Settings, Arc<Target>>>,
-    /// The HTTP client for the harness's own requests, which go directly to the nodes.
-    pub(super) direct_client: reqwest::Client,
+    /// The connections for the harness's own requests, which go directly to the nodes.
+    pub(super) direct_connections: Connections,
+    tls: Arc<Tls>,
+    conflicts: Arc<Conflicts>,
 }
 
 impl Target {
@@ -125,8 +130,8 @@ impl Target {
             _ => description.checked_invariants(),
         };
 
-        let direct_client = http::client(Duration::from_secs(1), &description)
-            .map_err(|error| unusable(format!("{error:#}")))?;
+        let tls = Tls::new(&description).map_err(|error| unusable(format!("{error:#}")))?;
+        let tls = Arc::new(tls);
         let mut target = Target {
             offset,
             services: BTreeMap::new(),
@@ -139,7 +144,9 @@ impl Target {
             version,
             progress,
             invariants,
-            direct_client,
+            direct_connections: Connections::new(tls.clone(), Duration::from_secs(1)),
+            tls,
+            conflicts: Arc::default(),
         };
         target.open_services(intent)?;
         Ok(target)
@@ -617,15 +624,14 @@ impl Target {
             description: self.description.clone(),
             topology: topology.clone(),
             settings: self.settings.clone(),
-            client: http::client(limit, &self.description)
-                .expect("the same configuration worked when the target was opened"),
+            connections: Connections::new(self.tls.clone(), limit),
+            conflicts: self.conflicts.clone(),
             address,
             routes: routes.clone(),
-            redirected_to: None,
             limit,
             seen: None,
             login: None,
-            last: Response::default(),
+            last: Attempt::default(),
         })
     }
 }

@@ -12,8 +12,8 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_record::Role;
 
+use super::description::Response;
 use super::description::Status;
-use super::description::request::Response;
 use super::{GroupId, NodeStatus, Position, Replica, Target, Topology, role, template};
 use crate::RequestError;
 
@@ -64,7 +64,7 @@ impl Target {
     /// Splits a status response into one part per replica.
     fn replicas_in(&self, status: &Response) -> Vec<Response> {
         let Some(at) = &self.description().status.replicas else { return vec![status.clone()] };
-        let item = |json| Response { json, ..Response::default() };
+        let item = |json: Json| Response::new(status.status, json.to_string());
         match status.find(at) {
             Json::Array(items) => items.into_iter().map(item).collect(),
             _ => Vec::new(),

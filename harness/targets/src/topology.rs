@@ -276,6 +276,13 @@ impl Topology {
         nodes.find(|node| self.addresses_of(*node).any(|address| contains_address(text, address)))
     }
 
+    /// Returns whether an address leads to one of the cluster's processes, or to a service's.
+    pub(crate) fn has_address(&self, address: SocketAddr) -> bool {
+        let mut own = self.nodes.keys().flat_map(|node| self.addresses_of(*node));
+        own.any(|own| own == address)
+            || self.services.values().any(|service| service.has_address(address))
+    }
+
     /// Returns every address that leads to a node: its listen addresses and all its proxies.
     fn addresses_of(&self, node: NodeId) -> impl Iterator<Item = SocketAddr> {
         let Endpoints { client, peer, advertised, ports, .. } = &self.nodes[&node];

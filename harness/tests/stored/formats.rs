@@ -8,7 +8,8 @@ use std::fs;
 
 use schemars::{Schema, schema_for};
 use splitbrain_record::{
-    CAMPAIGN_VERSION, CrashImage, EVENTS_VERSION, EventRecord, SCHEMA_VERSION, SuiteRecord,
+    CAMPAIGN_VERSION, CrashImage, EVENTS_VERSION, EXCHANGES_VERSION, EventRecord, ExchangesHeader,
+    ExchangesLine, SCHEMA_VERSION, SuiteRecord,
 };
 use splitbrain_reports::text::ExploreReport;
 use splitbrain_search::campaign::log::Header;
@@ -62,6 +63,12 @@ fn the_summary_keeps_its_format() {
 fn the_events_keep_their_format() {
     let roots = [("line", schema_for!(EventRecord)), ("image.json", schema_for!(CrashImage))];
     assert_unchanged("events", EVENTS_VERSION, &roots);
+}
+
+#[test]
+fn the_exchanges_keep_their_format() {
+    let roots = [("header", schema_for!(ExchangesHeader)), ("line", schema_for!(ExchangesLine))];
+    assert_unchanged("exchanges", EXCHANGES_VERSION, &roots);
 }
 
 #[test]

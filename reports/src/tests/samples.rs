@@ -298,7 +298,7 @@ fn run(
         by_hand: false,
         alongside: Vec::new(),
     };
-    (record, RunDetail { history, events })
+    (record, RunDetail { history, events, exchanges: Default::default() })
 }
 
 fn target(profile: &str) -> TargetRecord {
@@ -538,7 +538,12 @@ pub(crate) fn recorded(case: &str, code: u8, reason: &str) -> Sample {
     let events = splitbrain_record::json::read_events(&read("events.jsonl")[..]).unwrap();
     let history = splitbrain_history::jsonl::read(&read("history.jsonl")[..]).unwrap();
     let record = splitbrain_judge::evaluate(&events, &history).unwrap().record;
-    suite("multi-leader", vec![(record, RunDetail { history, events })], code, reason)
+    suite(
+        "multi-leader",
+        vec![(record, RunDetail { history, events, exchanges: Default::default() })],
+        code,
+        reason,
+    )
 }
 
 /// Three regions, near each other.

@@ -26,7 +26,7 @@ pub(crate) mod screens;
 pub(crate) mod sections;
 
 use splitbrain_history::History;
-use splitbrain_record::{EventRecord, RunRecord};
+use splitbrain_record::{EventRecord, Exchanges, RunRecord};
 
 pub use failure::milestones::{Milestone, Subject, milestones, plan_sentence};
 pub use layout::theme::{Charset, Style};
@@ -59,6 +59,8 @@ pub struct RunDetail {
     pub history: History,
     /// `events.jsonl`.
     pub events: Vec<EventRecord>,
+    /// The part of `exchanges.jsonl` that the proofs need.
+    pub exchanges: Exchanges,
 }
 
 /// Loads a run's history and events. Returns `None` if its files are missing.

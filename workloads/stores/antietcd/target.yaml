@@ -35,6 +35,7 @@ http:
       failure: [{ request_range: { key: "{key:base64}" } }]
     done: { /succeeded: true }
     value: /responses/0/response_range/kvs/0/value:base64
+    absent: { /responses/0/response_range: "*", /responses/0/response_range/kvs/0: "" }
     create:
       body:
         compare: [{ key: "{key:base64}", target: CREATE, create_revision: 0 }]

@@ -102,6 +102,7 @@ http:
       failure: [{ request_range: { key: "{key:base64}" } }]
     done: { /succeeded: true }
     value: /responses/0/response_range/kvs/0/value:base64
+    absent: { /responses/0/response_range: "*", /responses/0/response_range/kvs/0: "" }
     # A comparison with the value of an absent key never holds.
     create:
       body:

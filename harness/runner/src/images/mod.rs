@@ -31,3 +31,6 @@ pub use self::restore::saved_image;
 pub(super) use self::restore::{keep_image, restore, write_directory};
 pub(super) use self::timeline::save_clock;
 pub use crate::suite::plan::{ImageData, Imaging, Source};
+
+/// The reason for the unknown outcome of an operation that was in flight at an image's crash.
+pub(crate) const CUT_OFF: &str = "the cluster crashed";

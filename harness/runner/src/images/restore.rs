@@ -181,7 +181,7 @@ fn until(history: &History, crash: Micros) -> History {
         .filter(|operation| operation.completed.is_none_or(|end| end.at > crash));
     for (operation, seq) in open.zip(next_seq..) {
         operation.completed = Some(Timestamp { seq, at: crash });
-        operation.outcome = Outcome::Info(Reason::new("the cluster crashed"));
+        operation.outcome = Outcome::Info(Reason::new(super::CUT_OFF));
     }
 
     // Close the gaps in the sequence numbers.

@@ -11,7 +11,8 @@ use splitbrain_testbed::process::Processes;
 use tokio::sync::watch;
 
 use crate::evaluate::evaluate;
-use crate::images::{self, Imaging};
+use crate::exchanges;
+use crate::images::{self, Imaging, Source};
 use crate::run::Listener;
 use crate::run::prompt::Prompt;
 use crate::run::{RunContext, execute, setup};
@@ -76,6 +77,8 @@ impl Job {
         let judged = directory.clone();
         let conclude = move || {
             let mut record = evaluate(&setup, &judged, executed);
+            reduce_exchanges(&judged, &record, &plan);
+
             // A tolerated failure may turn out to be a new bug.
             let has_damage =
                 record.result != RunResult::Pass || !record.known_bugs_seen().is_empty();
@@ -100,6 +103,22 @@ impl Job {
             .await
             .with_context(|| format!("the analysis of {path} crashed"))?
     }
+}
+
+/// Keeps only the requests and responses that a report can show.
+fn reduce_exchanges(directory: &RunDirectory, record: &RunRecord, plan: &PlannedRun) {
+    let origin = match &plan.imaging {
+        // Its crash images may need any of them.
+        _ if plan.is_recorded() => return,
+        Some(Imaging::Recover(_, Source::Recorded(data))) => Some(data.recorded.as_path()),
+        Some(Imaging::Recover(_, Source::Saved(image))) => image.parent(),
+        _ => None,
+    };
+
+    // A full disk must not hide a finding.
+    let origin = origin.map(RunDirectory::at);
+    exchanges::keep_proofs(directory, record, origin.as_ref())
+        .unwrap_or_else(|error| tracing::info!("{error:#}"));
 }
 
 async fn execute_in_sandbox(

@@ -12,8 +12,9 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_results::secret;
 use splitbrain_targets::Topology;
+use splitbrain_targets::client::connections::Connections;
 use splitbrain_targets::client::exchange::send;
-use splitbrain_targets::client::http;
+use splitbrain_targets::client::tls::Tls;
 use splitbrain_targets::description::{Description, Request, Response};
 use splitbrain_targets::template::words;
 use splitbrain_testbed::cluster::Cluster;
@@ -64,9 +65,9 @@ pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<Probed
     let key = if is_compose { "compose" } else { "run" };
 
     let inspected = cluster::with_running(pool, plan, async |run| {
-        let client = http::client(TIMEOUT, &Description::default())?;
+        let connections = Connections::new(Tls::new(&Description::default())?.into(), TIMEOUT);
         let topology = run.cluster.topology();
-        let store = Store { client, topology: &topology, nodes: run.cluster.client_nodes() };
+        let store = Store { connections, topology: &topology, nodes: run.cluster.client_nodes() };
         let inspected = store.inspect(pool, target).await;
 
         let is_data_empty = !is_compose && !has_data(&run.cluster).await;
@@ -88,7 +89,7 @@ async fn has_data(cluster: &Cluster) -> bool {
 
 /// A running store.
 struct Store<'a> {
-    client: reqwest::Client,
+    connections: Connections,
     topology: &'a Topology,
     nodes: Vec<NodeId>,
 }
@@ -253,9 +254,11 @@ impl Store<'_> {
         let base = format!("http://{}", self.topology.nodes[&node].client);
         let request: Request = splitbrain_config::from_json(request)?;
         let values = |name: &str| Some(json!(if name == "key" { key } else { MARKER }));
-        let built = request.build(&self.client, (&base, &Default::default()), &values, TIMEOUT);
+        let client = self.connections.client();
+        let builder = request.build(client, (&base, &Default::default()), &values, TIMEOUT);
+        let built = builder.context("there is no request")?.build()?;
 
-        let response = send(built.context("there is no request")?).await;
+        let response = send(self.connections.route(built, &base, self.topology)).await;
         response.map_err(|_| anyhow!("{node} did not respond to {}", request.title()))
     }
 }

@@ -20,6 +20,7 @@ use splitbrain_record::{Crash, CrashImage, RunRecord, RunResult, SuiteRecord, un
 use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun, RunDetail};
 use splitbrain_results::directory::{self, RunDirectory, SuiteDirectory};
 use splitbrain_runner::evaluate::{read_events, read_history};
+use splitbrain_runner::exchanges::read_proofs;
 
 pub(crate) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
@@ -140,7 +141,9 @@ pub(crate) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
 pub fn read_detail(run: &RunDirectory, record: &RunRecord) -> Option<RunDetail> {
     let directory = run.for_workload(record);
     let history = read_history(&directory.history()).ok()?;
-    Some(RunDetail { history, events: read_events(&directory.events()).ok()? })
+    let events = read_events(&directory.events()).ok()?;
+    let exchanges = read_proofs(&directory, record, &history);
+    Some(RunDetail { history, events, exchanges })
 }
 
 /// Names a run's bug reports, counting from zero. One run can show several bugs.

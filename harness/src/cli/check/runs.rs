@@ -19,6 +19,7 @@ use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::{plan, summary};
 use splitbrain_runner::VERSION;
 use splitbrain_runner::evaluate::{read_events, read_history};
+use splitbrain_runner::exchanges::read_proofs;
 
 use super::{Args, Timer};
 use crate::cli::{CommandResult, Failure, eprint, print, style};
@@ -68,7 +69,9 @@ fn rejudge_workload(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDe
     let judged = began.elapsed().saturating_sub(read);
     Timer { read, judged, ..Timer::new(args) }.report(args, history.operations.len());
 
-    Ok(evaluation.map(|evaluation| (evaluation.record, RunDetail { history, events })))
+    let Some(judge::Evaluation { record, .. }) = evaluation else { return Ok(None) };
+    let exchanges = read_proofs(&directory, &record, &history);
+    Ok(Some((record, RunDetail { history, events, exchanges })))
 }
 
 /// A run that was judged again.

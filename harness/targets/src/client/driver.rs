@@ -25,6 +25,7 @@ use nix::unistd::mkfifo;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{NodeId, Op, Outcome, Reason};
+use splitbrain_record::Exchange;
 use splitbrain_results::secret;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
@@ -33,7 +34,8 @@ use tokio::task::AbortHandle;
 
 pub(crate) use super::protocol::DriverNode;
 use super::protocol::{Request, decode_answer, encode_operation};
-use crate::description::request::Response;
+use super::transcript::{Transcript, abridged};
+use crate::description::{Response, pointer};
 use crate::program::find_program;
 use crate::{Child, Client, Launcher, RequestError, Topology};
 
@@ -168,6 +170,11 @@ impl Driver {
 
     /// Passes one line of driver output to the caller that is waiting for it.
     fn dispatch(&self, line: &str) {
+        if line.len() as u64 >= LINE_MAX || pointer::selects_too_much(line, "") {
+            let limits = "docs/reference/limits.md has the limits";
+            return self.blame(format!("it wrote a response that is too large; {limits}"));
+        }
+
         let answer: Json = serde_json::from_str(line).unwrap_or_default();
         let Some(id) = answer["id"].as_u64() else {
             self.blame(format!("it wrote a line that is not a response: {}", excerpt(line)));
@@ -363,8 +370,9 @@ pub(crate) struct DriverClient {
     limit: Duration,
     /// The node that the last response named in `by`.
     redirected_to: Option<NodeId>,
-    /// The driver's response to the last operation.
-    last: Option<Json>,
+    /// The start and the end of the driver's response to the last operation.
+    last: Option<String>,
+    transcript: Transcript,
     /// The highest position that this client has seen in a response. Session reads send it back.
     seen: u64,
 }
@@ -392,7 +400,11 @@ impl Client for DriverClient {
     }
 
     fn last_answer(&self) -> String {
-        self.last.as_ref().map_or("nothing".to_string(), |answer| excerpt(&answer.to_string()))
+        self.last.as_ref().map_or("nothing".to_string(), |answer| format!("{answer:.300}"))
+    }
+
+    fn take_exchanges(&mut self) -> Vec<Exchange> {
+        self.transcript.take()
     }
 }
 
@@ -405,18 +417,33 @@ impl DriverClient {
         nodes: Option<Vec<DriverNode>>,
         limit: Duration,
     ) -> DriverClient {
-        DriverClient { driver, address, nodes, limit, redirected_to: None, last: None, seen: 0 }
+        DriverClient {
+            driver,
+            address,
+            nodes,
+            limit,
+            redirected_to: None,
+            last: None,
+            transcript: Transcript::default(),
+            seen: 0,
+        }
     }
 
     async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
         let request = encode_operation(op, is_final, self.seen);
         let limit = self.limit + op.wait();
-        self.last = self.driver.exchange(self.address, request, self.nodes.as_deref(), limit).await;
+        let sent = abridged(&request.to_string());
+        let answer =
+            self.driver.exchange(self.address, request, self.nodes.as_deref(), limit).await;
 
-        let seen = self.last.as_ref().and_then(|answer| answer["seen"].as_u64());
+        self.last = answer.as_ref().map(|answer| abridged(&answer.to_string()));
+        self.transcript = Transcript::default();
+        self.transcript.add(sent, self.last.clone());
+
+        let seen = answer.as_ref().and_then(|answer| answer["seen"].as_u64());
         self.seen = self.seen.max(seen.unwrap_or(0));
 
-        let by = self.last.as_ref().and_then(|answer| answer.get("by")).filter(|by| !by.is_null());
+        let by = answer.as_ref().and_then(|answer| answer.get("by")).filter(|by| !by.is_null());
         self.redirected_to = by.and_then(|by| self.node_named(by));
         if let (Some(by), None) = (by, self.redirected_to) {
             let what =
@@ -425,7 +452,7 @@ impl DriverClient {
             return Outcome::Info(Reason::new("driver-broken"));
         }
 
-        self.driver.outcome(op, self.last.clone())
+        self.driver.outcome(op, answer)
     }
 
     fn node_named(&self, name: &Json) -> Option<NodeId> {

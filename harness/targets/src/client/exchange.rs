@@ -7,11 +7,10 @@ use reqwest::RequestBuilder;
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_results::secret;
 
+use super::advice::UNTRUSTED_CERTIFICATE;
 use super::answer::malformed;
-use crate::description::request::Response;
-
-/// The largest response body that we read. An endless body would exhaust our memory.
-const BODY_MAX: usize = 64 << 20;
+use super::body::Body;
+use crate::description::Response;
 
 /// Sends a request and reads the whole response.
 ///
@@ -26,52 +25,52 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     // RFC 9112, section 6.3.
     let is_close_delimited = response.content_length().is_none()
         && !response.headers().contains_key(reqwest::header::TRANSFER_ENCODING);
-    let location = location_of(&response);
+    let headers = std::mem::take(response.headers_mut());
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
 
-    let mut bytes = Vec::new();
+    let mut body = Body::new();
     while let Some(chunk) = response.chunk().await.map_err(|error| indefinite(&error))? {
-        extend_body(&mut bytes, &chunk)?;
+        body.extend(&chunk)?;
     }
 
-    let text = String::from_utf8_lossy(&bytes).into_owned();
-    let answer = Response::new(status, text);
+    let answer = Response::new(status, body.into_text());
     if let Some(url) = url {
         tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
     }
-    Ok(Response { is_close_delimited, location, ..answer })
+    Ok(Response { is_close_delimited, headers, ..answer })
 }
 
-/// Appends a chunk to a body. Beyond [`BODY_MAX`] we record an unknown outcome, because that limit
-/// is ours and not the store's fault.
-pub(super) fn extend_body(body: &mut Vec<u8>, chunk: &[u8]) -> Result<(), Outcome> {
-    if body.len() + chunk.len() > BODY_MAX {
-        return Err(Outcome::Info(Reason::new("response-too-large")));
-    }
-    body.extend_from_slice(chunk);
-    Ok(())
-}
-
-/// Returns the `Location` header, which `redirect: location` follows; `None` if it is missing or
-/// not ASCII.
-pub(super) fn location_of(response: &reqwest::Response) -> Option<String> {
-    let header = response.headers().get(reqwest::header::LOCATION)?;
-    header.to_str().ok().map(str::to_string)
+/// Returns the outcome for a request that we could not build.
+pub(super) fn invalid_request() -> Outcome {
+    Outcome::Fail(Reason::new("invalid-url-or-header"))
 }
 
 /// Returns the outcome for a request that got no complete response.
 pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
     if error.is_builder() {
-        return Outcome::Fail(Reason::new("invalid-url-or-header"));
+        return invalid_request();
     }
 
-    let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
+    if let Some(rustls::Error::InvalidCertificate(why)) =
+        causes.clone().find_map(|cause| cause.downcast_ref())
+    {
+        return Outcome::Fail(Reason::new(format!("{UNTRUSTED_CERTIFICATE}: {why}")));
+    }
     if let Some(cause) = causes.find(|cause| is_protocol_error(error, *cause)) {
         return malformed(&format!("bytes that are not HTTP ({cause})"));
     }
 
     let reason = if error.is_timeout() { "timeout" } else { "connection-lost" };
     Outcome::Info(Reason::new(reason))
+}
+
+/// Returns an error's cause. The `source` of an I/O error would skip the error that it wraps.
+fn inner<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e (dyn Error + 'static)> {
+    match error.downcast_ref::<io::Error>() {
+        Some(error) => Some(error.get_ref()?),
+        None => error.source(),
+    }
 }
 
 /// Returns whether `cause` shows that the response behind `error` is not valid HTTP. hyper reports
@@ -91,13 +90,15 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::client::http;
+    use crate::client::body::BODY_MAX;
+    use crate::client::connections::Connections;
+    use crate::client::tls::Tls;
     use crate::description::Description;
 
     async fn error_of_get(url: &str) -> Outcome {
-        let description = Description::parse("run: kv").unwrap();
-        let client = http::client(Duration::from_secs(60), &description).unwrap();
-        send(client.get(url)).await.map(drop).unwrap_err()
+        let tls = Tls::new(&Description::default()).unwrap();
+        let connections = Connections::new(tls.into(), Duration::from_secs(60));
+        send(connections.client().get(url)).await.map(drop).unwrap_err()
     }
 
     #[tokio::test]

@@ -5,97 +5,85 @@
 //! /keys/r0` with the body `3`. A 200 response means success. After a timeout, the outcome is
 //! unknown.
 //!
-//! We never retry, follow only the redirects that the target declares, ignore proxy settings in the
-//! environment, and never share a connection between clients.
+//! We never retry, and follow only the redirects that the target declares.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
 use async_trait::async_trait;
-use reqwest::RequestBuilder;
-use reqwest::redirect::Policy;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{
     Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value, queue,
 };
+use splitbrain_record::Exchange;
 use splitbrain_results::secret;
 
 use super::answer::Answer;
-use super::{exchange, stream};
-use crate::description::request::{Request, Response};
-use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION};
+use super::conflicts::Conflicts;
+use super::connections::{Connections, is_for_node};
+use super::pages::{Listing, Page};
+use super::transcript::{self, Transcript};
+use super::{curl, exchange, stream};
+use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION, Request, Response};
 use crate::{Client, Topology, template};
 
 /// The deadline that we put into a request when printing it as a `curl` command.
 const MANUAL_TIMEOUT: Duration = Duration::from_secs(3600);
-
-/// Creates an HTTP client with its own connection pool. Fails if the client certificate cannot be
-/// read.
-pub fn client(limit: Duration, description: &Description) -> anyhow::Result<reqwest::Client> {
-    // reqwest needs a TLS crypto provider even for plain HTTP. Installing it again is a harmless error.
-    #[expect(deprecated, reason = "ring needs only a C compiler to build")]
-    rustls::crypto::ring::default_provider().install_default().ok();
-
-    let mut builder = reqwest::Client::builder()
-        .retry(reqwest::retry::never())
-        .redirect(Policy::none())
-        .no_proxy()
-        .http1_only()
-        .tcp_nodelay(true)
-        // A logical client runs one operation at a time, so one idle connection is enough.
-        .pool_max_idle_per_host(1)
-        .connect_timeout(limit)
-        .timeout(limit)
-        // The store's certificate can't name our proxies' addresses. This also keeps reqwest from
-        // loading the system's root certificates, which a container may lack.
-        .danger_accept_invalid_certs(true);
-    if let Some(file) = &description.client.certificate {
-        builder = builder.identity(identity(file)?);
-    }
-    builder.build().context("cannot create an HTTP client")
-}
-
-/// Reads a client certificate and its key from a PEM file.
-fn identity(file: &str) -> anyhow::Result<reqwest::Identity> {
-    let pem = std::fs::read(file).with_context(|| format!("cannot read {file}"))?;
-    reqwest::Identity::from_pem(&pem).with_context(|| format!("{file} has no certificate and key"))
-}
 
 /// One logical client, connected to one node.
 pub(crate) struct HttpClient {
     pub description: Arc<Description>,
     pub topology: Arc<Topology>,
     pub settings: Arc<BTreeMap<String, String>>,
-    pub client: reqwest::Client,
+    pub connections: Connections,
+    pub conflicts: Arc<Conflicts>,
     pub address: SocketAddr,
     /// This client's proxy for each node. We follow redirects through them, because the address in
     /// a redirect would bypass the proxies.
     pub routes: BTreeMap<NodeId, SocketAddr>,
-    /// The node that the last request was redirected to.
-    pub(crate) redirected_to: Option<NodeId>,
     pub limit: Duration,
     /// The session position from the last response. A session read must not return older data.
     pub seen: Option<String>,
-    /// The token from the login request.
+    /// The token from the login request. It may be empty if the login sets a cookie.
     pub login: Option<Json>,
-    /// The last response.
-    pub last: Response,
+    /// The current or last operation.
+    pub last: Attempt,
+}
+
+/// What has happened to one operation.
+#[derive(Default)]
+pub(crate) struct Attempt {
+    /// The node that the last request was redirected to.
+    redirected_to: Option<NodeId>,
+    /// The page that we requested last.
+    pub(super) page: Page,
+    is_torn: bool,
+    /// The last response's status and abridged body.
+    response: Option<(u16, String)>,
+    transcript: Transcript,
 }
 
 #[async_trait]
 impl Client for HttpClient {
     fn redirected_to(&self) -> Option<NodeId> {
-        self.redirected_to
+        self.last.redirected_to
     }
 
     fn last_answer(&self) -> String {
-        match self.last.status {
-            0 => "nothing".to_string(),
-            status => format!("status {status} and {}", self.last.excerpt()),
+        match &self.last.response {
+            None => "nothing".to_string(),
+            Some((status, body)) => format!("status {status} and {body:.300}"),
         }
+    }
+
+    fn take_exchanges(&mut self) -> Vec<Exchange> {
+        self.last.transcript.take()
+    }
+
+    fn is_torn(&self) -> bool {
+        self.last.is_torn
     }
 
     fn as_curl(&self, op: &Op) -> Option<String> {
@@ -110,8 +98,10 @@ impl Client for HttpClient {
 
         let base = description.base(self.address);
         let headers = &description.client.headers;
-        let builder = template.build(&self.client, (&base, headers), &values, MANUAL_TIMEOUT)?;
-        let words = curl_words(&builder.build().ok()?, &description.client)?;
+        let client = self.connections.client();
+        let built =
+            template.build(client, (&base, headers), &values, MANUAL_TIMEOUT)?.build().ok()?;
+        let words = curl::words(&built, description, is_for_node(&built, &base, &self.topology))?;
 
         let masked: Vec<String> = words.iter().map(|word| secret::masked(word)).collect();
         shlex::try_join(masked.iter().map(String::as_str)).ok()
@@ -126,22 +116,36 @@ impl Client for HttpClient {
     }
 
     async fn call(&mut self, op: &Op) -> Outcome {
-        let until = Instant::now() + self.limit + op.wait();
-        let encoded = queue::encoded(op);
-        match self.execute(encoded.as_ref().unwrap_or(op), until).await {
-            Ok(answer) => answer.outcome(op, &self.last.text),
-            Err(outcome) => outcome,
-        }
+        self.outcome(op, Writes::Concurrent).await
+    }
+
+    async fn call_final(&mut self, op: &Op) -> Outcome {
+        self.outcome(op, Writes::Finished).await
     }
 }
 
+/// Whether other clients may be writing during an operation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writes {
+    Concurrent,
+    Finished,
+}
+
 impl HttpClient {
+    async fn outcome(&mut self, op: &Op, writes: Writes) -> Outcome {
+        let encoded = queue::encoded(op);
+        let answer = self.execute(encoded.as_ref().unwrap_or(op), writes).await;
+
+        let body = self.last.response.as_ref().map_or("", |(_, body)| body);
+        answer.map_or_else(|outcome| outcome, |answer| answer.outcome(op, body))
+    }
+
     /// Executes an operation and extracts the fields from its response. If it doesn't succeed, the
     /// error is the operation's outcome.
-    async fn execute(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
+    async fn execute(&mut self, op: &Op, writes: Writes) -> Result<Answer, Outcome> {
+        let until = Instant::now() + self.limit + op.wait();
         // Clear the last response, so that we don't report it if this operation gets none.
-        self.last = Response::default();
-        self.redirected_to = None;
+        self.last = Attempt::default();
 
         let description = self.description.clone();
         let request =
@@ -165,32 +169,85 @@ impl HttpClient {
             }
         }
 
-        let response = self.ask(request, op, &version, until).await?;
-        // Unauthorized: forget the token, so that the next operation logs in again.
-        if response.status == 401 {
-            self.login = None;
+        let (answer, next) = self.fetch(request, op, &version, until).await?;
+        if next.is_none() {
+            return Ok(answer);
         }
 
+        let mut listing = Listing::default();
+        let second_page = listing.add(answer.values.unwrap_or_default(), next)?;
+        self.read_pages(request, op, &mut listing, second_page).await?;
+
+        // An appended list grows only at its end, so its pages always add up to a state that it had.
+        if op.kind() == OpKind::List && writes == Writes::Concurrent && listing.has_several_pages()
+        {
+            let mut later = Listing::default();
+            self.read_pages(request, op, &mut later, Some(Page::First)).await?;
+            self.last.is_torn = !listing.is_confirmed_by(&later);
+        }
+        Ok(Answer { values: Some(Json::Array(listing.values)), ..Answer::default() })
+    }
+
+    /// Sends an operation's own request. Returns the response's fields, and the next page if the
+    /// response is part of a listing.
+    async fn fetch(
+        &mut self,
+        request: &Request,
+        op: &Op,
+        version: &Json,
+        until: Instant,
+    ) -> Result<(Answer, Option<Page>), Outcome> {
+        let response = self.ask(request, op, version, until).await?;
         let answer = match op {
             Op::Watch { .. } => {
-                stream::events(&response, |document| self.fields(request, op, document))
+                stream::events(&response, |document| self.fields(request, op, document))?
             }
-            _ => self.fields(request, op, &response),
+            _ => self.fields(request, op, &response)?,
         };
-        if answer.is_ok() {
-            self.advance_session(&response);
+        self.advance_session(&response);
+
+        let is_listing = matches!(op, Op::List { .. } | Op::ReadList { .. });
+        Ok((answer, if is_listing { Page::after(request, &response) } else { None }))
+    }
+
+    /// Adds the page `next` and all later ones to a listing. Each is a request with its own timeout.
+    async fn read_pages(
+        &mut self,
+        request: &Request,
+        op: &Op,
+        listing: &mut Listing,
+        mut next: Option<Page>,
+    ) -> Result<(), Outcome> {
+        while let Some(page) = next {
+            self.last.page = page;
+            let until = Instant::now() + self.limit;
+            let (answer, following) = self.fetch(request, op, &Json::Null, until).await?;
+            next = listing.add(answer.values.unwrap_or_default(), following)?;
         }
-        self.last = response;
-        answer
+        Ok(())
     }
 
     /// Sends the login request and saves its token. If the login fails, `op` definitely fails too,
     /// because we never send it.
     async fn log_in(&mut self, login: &Request, op: &Op, until: Instant) -> Result<(), Outcome> {
-        let not_logged_in = |_| Outcome::Fail(Reason::new("not-logged-in"));
-        let response = self.ask(login, op, &Json::Null, until).await.map_err(not_logged_in)?;
-        let answer = self.fields(login, op, &response).map_err(not_logged_in)?;
-        self.login = answer.value.filter(|value| !value.is_null());
+        let not_logged_in = || Outcome::Fail(Reason::new("not-logged-in"));
+        let response = self.ask(login, op, &Json::Null, until).await;
+        // That exchange holds the password and the token.
+        self.last.transcript = Transcript::default();
+
+        let response = response.map_err(|outcome| match outcome {
+            Outcome::Fail(_) => outcome,
+            _ => not_logged_in(),
+        })?;
+        if !self.has_succeeded(login, &response) {
+            return Err(not_logged_in());
+        }
+
+        self.last.response = None;
+        self.login = match &login.value {
+            Some(at) => Some(response.lookup(at).ok_or_else(not_logged_in)?),
+            None => Some(response.find("")),
+        };
         Ok(())
     }
 
@@ -244,8 +301,7 @@ impl HttpClient {
         until: Instant,
     ) -> Result<Response, Outcome> {
         let sent = Instant::now();
-        let first = self.build(request, self.address, op, version, until)?;
-        let mut answer = send(first, request, op).await;
+        let mut answer = self.send(request, self.address, op, version, until).await;
 
         let mut asked = vec![self.address];
         let mut redirected_to = None;
@@ -256,12 +312,15 @@ impl HttpClient {
         {
             asked.push(address);
             redirected_to = Some(node);
-            let next = self.build(request, address, op, version, until)?;
-            answer = send(next, request, op).await;
+            answer = self.send(request, address, op, version, until).await;
         }
 
-        self.redirected_to = redirected_to;
+        self.last.redirected_to = redirected_to;
         let response = answer?;
+        // Unauthorized: forget the token, so that the next operation logs in again.
+        if response.status == 401 {
+            self.login = None;
+        }
 
         // This body has no declared length, so it ends when the connection closes. The kernel also
         // closes a dying process's sockets, so if a process exited, the body may be cut short.
@@ -274,15 +333,45 @@ impl HttpClient {
         Ok(response)
     }
 
-    /// Builds the request that sends `op` to the node at `address`.
-    fn build(
-        &self,
+    /// Sends one request to the node at `address`, reads the response, and adds both to the transcript.
+    async fn send(
+        &mut self,
         request: &Request,
         address: SocketAddr,
         op: &Op,
         version: &Json,
         until: Instant,
-    ) -> Result<RequestBuilder, Outcome> {
+    ) -> Result<Response, Outcome> {
+        let base = self.description.base(address);
+        let built = self.build(request, &base, op, version, until)?;
+        let sent = transcript::request_text(&built, &self.description.client);
+        let routed = self.connections.route(built, &base, &self.topology);
+
+        // Decide by the request, not the operation: a watch may first send a login, which is an
+        // ordinary request.
+        let response = match request.revision {
+            Some(_) => stream::receive(routed, op.wait()).await,
+            None => exchange::send(routed).await,
+        };
+
+        let received = response.as_ref().ok();
+        self.last.response = received.map(|it| (it.status, transcript::abridged(&it.text)));
+        self.last.transcript.add(sent, received.map(transcript::response_text));
+        if let Some(token) = &self.login {
+            self.last.transcript.hide_login(&template::plain(token));
+        }
+        response
+    }
+
+    /// Builds the request that sends `op` to the node with the URL `base`.
+    fn build(
+        &self,
+        request: &Request,
+        base: &str,
+        op: &Op,
+        version: &Json,
+        until: Instant,
+    ) -> Result<reqwest::Request, Outcome> {
         let ClientSpec { headers, once, .. } = &self.description.client;
         let mut headers = headers.clone();
         if let (Op::Once { request: idempotency_key, .. }, Some(header)) = (op, once) {
@@ -290,17 +379,20 @@ impl HttpClient {
         }
 
         let values = |name: &str| self.value(name, op, version, until);
-        let base = self.description.base(address);
         let left = until.saturating_duration_since(Instant::now());
-        let built = request.build(&self.client, (&base, &headers), &values, left);
-        built.ok_or(Outcome::Fail(Reason::new(Reason::UNSUPPORTED)))
+        let builder = request.build(self.connections.client(), (base, &headers), &values, left);
+        let builder = builder.ok_or_else(|| Outcome::Fail(Reason::new(Reason::UNSUPPORTED)))?;
+
+        let mut built = builder.build().map_err(|_| exchange::invalid_request())?;
+        self.last.page.adjust(built.url_mut(), request);
+        Ok(built)
     }
 
     /// Returns the node that a response redirects to, but only if the request definitely had no
     /// effect.
     fn redirect(&self, request: &Request, answer: &Response) -> Option<NodeId> {
         let name = match self.description.client.redirect.as_deref()? {
-            REDIRECT_BY_LOCATION => answer.location.clone()?,
+            REDIRECT_BY_LOCATION => answer.header("location")?.to_string(),
             pointer => template::plain(&answer.find(pointer)),
         };
         if self.has_failed(request, answer) { self.topology.node_of(&name) } else { None }
@@ -327,40 +419,6 @@ fn after_failed_read(read: Outcome) -> Outcome {
 /// Returns the outcome for a compare-and-set that we never sent, because we couldn't read its key.
 fn not_read() -> Outcome {
     Outcome::Fail(Reason::new("not-read"))
-}
-
-/// Sends `built`, which was built from `request`, and reads the response.
-async fn send(built: RequestBuilder, request: &Request, op: &Op) -> Result<Response, Outcome> {
-    // Decide by the request, not the operation: a watch may first send a login, which is an
-    // ordinary request.
-    let is_watch = request.revision.is_some();
-    if is_watch { stream::receive(built, op.wait()).await } else { exchange::send(built).await }
-}
-
-/// Returns the arguments for a `curl` command that sends this request; `None` if a header is not
-/// text.
-pub(crate) fn curl_words(request: &reqwest::Request, spec: &ClientSpec) -> Option<Vec<String>> {
-    let mut words = vec!["curl".to_string()];
-    if spec.tls {
-        words.push("--insecure".to_string());
-    }
-    if let Some(certificate) = &spec.certificate {
-        words.extend(["--cert".to_string(), certificate.clone()]);
-    }
-
-    let method = request.method().to_string();
-    if method != "GET" {
-        words.extend(["-X".to_string(), method]);
-    }
-    words.push(request.url().to_string());
-
-    for (name, value) in request.headers() {
-        words.extend(["-H".to_string(), format!("{name}: {}", value.to_str().ok()?)]);
-    }
-    if let Some(body) = request.body().and_then(|body| body.as_bytes()) {
-        words.extend(["-d".to_string(), String::from_utf8_lossy(body).into_owned()]);
-    }
-    Some(words)
 }
 
 /// Returns the target's request template for an operation, if it has one.

@@ -11,18 +11,27 @@
 //! `http` and `driver` implement [`Client`](super::Client), and `prefix` wraps either one to keep
 //! different runs' keys apart. `omissions` finds operation arguments that a target's request
 //! doesn't send, and `backup` serves final reads from a restored backup instead of the store.
+//! `transcript` keeps what both sides really said, for the reports.
 
+pub mod advice;
 pub(crate) mod answer;
 pub mod backup;
+mod body;
+pub(crate) mod conflicts;
+pub mod connections;
+pub(crate) mod curl;
 pub(crate) mod driver;
 pub mod exchange;
-pub mod http;
+pub(crate) mod http;
 pub mod omissions;
+mod pages;
 mod placeholders;
 pub(crate) mod prefix;
 pub mod protocol;
 mod response;
 pub(crate) mod stream;
+pub mod tls;
+mod transcript;
 
 pub use self::driver::Driver;
 pub use self::omissions::Omission;

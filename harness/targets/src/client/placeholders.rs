@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, Value, lock};
 
 use super::http::{HttpClient, request_of};
+use super::pages::Page;
 use crate::loading::spec::VALUE_SIZE;
 use crate::template;
 
@@ -43,6 +44,10 @@ impl HttpClient {
             ("after", Op::List { prefix, .. } | Op::Watch { prefix, .. }) => {
                 text(&range_end(prefix))
             }
+            ("cursor", Op::List { .. } | Op::ReadList { .. }) => match &self.last.page {
+                Page::Cursor(cursor) => Some(cursor.clone()),
+                Page::First | Page::Link(_) => self.constant(name).or(Some(Json::Null)),
+            },
             // The key is expected to be absent.
             ("expect", Op::CompareAndSet { expect: None, .. }) => Some(Json::Null),
             ("expect", Op::CompareAndSet { expect: Some(expect), .. }) => {

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use splitbrain_history::operation::{
     Condition, Key, NodeId, Op, Outcome, Reply, Step, Transaction,
 };
+use splitbrain_record::Exchange;
 use splitbrain_results::hash::sha256;
 
 use crate::Client;
@@ -136,6 +137,14 @@ impl Client for PrefixedClient {
 
     fn last_answer(&self) -> String {
         self.client.last_answer()
+    }
+
+    fn take_exchanges(&mut self) -> Vec<Exchange> {
+        self.client.take_exchanges()
+    }
+
+    fn is_torn(&self) -> bool {
+        self.client.is_torn()
     }
 
     fn as_curl(&self, op: &Op) -> Option<String> {

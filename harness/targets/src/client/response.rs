@@ -12,9 +12,11 @@ use splitbrain_history::operation::{Op, OpKind, Outcome, Reason};
 use splitbrain_results::secret;
 
 use super::answer::{Answer, malformed, one_line};
+use super::body::too_large;
+use super::conflicts::CONFLICT;
 use super::http::HttpClient;
-use crate::description::REDIRECT_BY_LOCATION;
-use crate::description::request::{NO_CONTENT, Request, Response, ResponseCheck, find, pointer};
+use crate::description::request::{ACCEPTED, NO_CONTENT};
+use crate::description::{REDIRECT_BY_LOCATION, Request, Response, ResponseCheck, pointer};
 use crate::template;
 
 /// The longest error message that we turn into a code.
@@ -36,6 +38,16 @@ impl HttpClient {
         };
         let is_refused = request.refused.is_given() && request.refused.holds(response);
         ResponseReader { client: self, request, op, response, is_absent, is_refused }.read()
+    }
+
+    /// Returns whether a response that has no result of its own, such as a login's, is a success.
+    pub(super) fn has_succeeded(&self, request: &Request, response: &Response) -> bool {
+        !self.has_failed(request, response) && self.success_check(request).accepts(response)
+    }
+
+    /// Returns a request's own `ok` matcher, falling back to the target's.
+    fn success_check<'r>(&'r self, request: &'r Request) -> &'r ResponseCheck {
+        if request.ok.is_given() { &request.ok } else { &self.description.client.ok }
     }
 
     /// Returns whether a response proves that the request did not and will not take effect.
@@ -66,6 +78,10 @@ impl ResponseReader<'_> {
     /// Returns the response's fields. The error is the outcome if the operation failed, may have
     /// failed, or got a malformed response.
     fn read(&self) -> Result<Answer, Outcome> {
+        if self.is_too_large() {
+            return Err(too_large());
+        }
+
         // First check for a failure that the target declares, or a delete whose effect is
         // uncertain.
         if let Some(outcome) = self.failure() {
@@ -85,10 +101,13 @@ impl ResponseReader<'_> {
         if let Some(outcome) = self.unparsable() {
             return Err(outcome);
         }
-        if self.is_conflict() {
+        if self.is_mismatch() {
             // A compare-and-set that found a different value is a valid result too.
-            let value = self.field(&self.request.value);
-            return Ok(Answer { done: Some(false.into()), value, ..Answer::default() });
+            return Ok(Answer {
+                done: Some(false.into()),
+                value: self.observed(),
+                ..Answer::default()
+            });
         }
         // After any other error, we don't know whether the operation took effect.
         if !self.success_check().accepts(self.response) {
@@ -149,25 +168,55 @@ impl ResponseReader<'_> {
         }
     }
 
-    /// Returns the request's own `ok` matcher, falling back to the target's.
     fn success_check(&self) -> &ResponseCheck {
-        let own = &self.request.ok;
-        if own.is_given() { own } else { &self.client.description.client.ok }
+        self.client.success_check(self.request)
     }
 
     /// Returns whether the status means a compare-and-set mismatch. Only applies if the request has
     /// no `refused` matcher.
-    fn is_conflict(&self) -> bool {
-        self.op.kind() == OpKind::CompareAndSet
-            && !self.request.refused.is_given()
-            && [409, 412].contains(&self.response.status)
+    fn is_mismatch(&self) -> bool {
+        let Op::CompareAndSet { expect, .. } = self.op else { return false };
+        if self.request.refused.is_given() {
+            return false;
+        }
+
+        let has_value = self.observed().is_some();
+        self.client.conflicts.is_mismatch(self.request, *expect, self.response, has_value)
+    }
+
+    /// Returns the value that a compare-and-set found; `None` if the response doesn't say. A missing
+    /// field means an absent key only if the target's `absent` says so.
+    fn observed(&self) -> Option<Json> {
+        if self.request.absent.is_given() && self.is_absent {
+            return Some(Json::Null);
+        }
+
+        let pointer = self.pointer(self.request.value.as_ref()?);
+        let value = self.response.lookup(&pointer)?;
+        // The empty pointer also finds the text of an error page.
+        let is_error_text = !self.response.is_json && self.response.status >= 300;
+        if pointer.is_empty() && is_error_text { None } else { Some(value) }
+    }
+
+    /// Returns whether parsing what the request's pointers select would take too much memory.
+    fn is_too_large(&self) -> bool {
+        let Request { value, values, results, context, .. } = self.request;
+        let needs_whole_body =
+            value.is_none() && matches!(self.op.kind(), OpKind::Read | OpKind::Increment);
+
+        let given = [value, values, results, context].into_iter().flatten();
+        let mut pointers =
+            given.map(|at| self.pointer(at)).chain(needs_whole_body.then(String::new));
+        pointers.any(|at| pointer::selects_too_much(&self.response.text, &at))
     }
 
     /// Returns the outcome for a 2xx response whose body should be JSON but isn't. Our pointers
     /// would match nothing in that body, and we would mistake that for "absent" or "not done".
     fn unparsable(&self) -> Option<Outcome> {
         let ResponseReader { op, response, .. } = *self;
-        if !(200..300).contains(&response.status) || response.is_json() || response.is_an_error() {
+        let is_success = (200..300).contains(&response.status)
+            && (response.status != ACCEPTED || self.success_check().accepts(response));
+        if !is_success || response.is_json || response.is_an_error() {
             return None;
         }
 
@@ -221,6 +270,7 @@ impl ResponseReader<'_> {
         let value = match (&request.value, kind) {
             // Without a pointer, the value is the whole body.
             (None, OpKind::Read | OpKind::Increment) => Some(response.find("")),
+            (_, OpKind::CompareAndSet) => self.observed(),
             (at, _) => self.field(at),
         };
 
@@ -253,7 +303,10 @@ impl ResponseReader<'_> {
             return Json::Null;
         };
         let at = self.request.value.as_deref().unwrap_or_default();
-        results.iter().map(|result| find(result, at)).collect()
+        results
+            .iter()
+            .map(|result| pointer::find(&result.to_string(), at).unwrap_or_default())
+            .collect()
     }
 
     /// Converts each item in `results` to a [`record`]; `None` if `results` is not a list.
@@ -268,9 +321,13 @@ impl ResponseReader<'_> {
 
     /// Returns the value at a pointer template; `None` only if the request has no such pointer.
     fn field(&self, at: &Option<String>) -> Option<Json> {
-        let at = at.as_ref()?;
+        Some(self.response.find(&self.pointer(at.as_ref()?)))
+    }
+
+    /// Expands a pointer template for this operation.
+    fn pointer(&self, template: &str) -> String {
         let values = |name: &str| self.client.value(name, self.op, &Json::Null, Instant::now());
-        Some(self.response.find(&pointer(at, &values)))
+        pointer::expand(template, &values)
     }
 
     /// Returns an error response's reason. A short error field becomes a code, such as `no-leader`.
@@ -294,7 +351,10 @@ impl ResponseReader<'_> {
         let message = text.split_once(": ").map_or(text.as_str(), |(_, rest)| rest);
         let slug = message.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         let slug = slug.trim_matches('-');
-        if (1..=CODE_MAX).contains(&slug.len()) {
+        // `advice` recognizes these two by their status.
+        let has_advice = response.status == ACCEPTED
+            || (response.status == CONFLICT && self.op.kind() == OpKind::CompareAndSet);
+        if (1..=CODE_MAX).contains(&slug.len()) && !has_advice {
             return Reason::new(slug);
         }
 
@@ -308,5 +368,7 @@ impl ResponseReader<'_> {
 
 /// Returns a JSON object with the named fields, each taken from its pointer into `item`.
 fn record(item: &Json, fields: &[(&str, &Option<String>)]) -> Json {
-    fields.iter().map(|(name, at)| (*name, find(item, at.as_deref().unwrap_or_default()))).collect()
+    let item = item.to_string();
+    let find = |at: &Option<String>| pointer::find(&item, at.as_deref().unwrap_or_default());
+    fields.iter().map(|(name, at)| (*name, find(at).unwrap_or_default())).collect()
 }

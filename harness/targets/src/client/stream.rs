@@ -8,13 +8,16 @@ use std::time::Duration;
 
 use reqwest::RequestBuilder;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value as Json};
 use splitbrain_history::operation::{Outcome, Reason};
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
-use super::exchange::{extend_body, indefinite, location_of};
-use crate::description::request::{NO_CONTENT, Response};
+use super::body::Body;
+use super::exchange::indefinite;
+use crate::description::Response;
+use crate::description::request::NO_CONTENT;
 
 /// Sends a watch request, whose response is a possibly endless stream of JSON documents. We read
 /// until the stream ends, or for `wait` after its first document. If the stream breaks, the
@@ -25,13 +28,13 @@ use crate::description::request::{NO_CONTENT, Response};
 /// An unknown outcome if the stream broke before its first document.
 pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
-    let location = location_of(&response);
+    let headers = std::mem::take(response.headers_mut());
     if response.status() == NO_CONTENT {
-        return Ok(Response { location, ..Response::new(NO_CONTENT, String::new()) });
+        return Ok(Response { headers, ..Response::new(NO_CONTENT, String::new()) });
     }
 
-    let mut bytes = Vec::new();
-    // How many leading bytes in `bytes` form complete documents; 0 until the first one arrives.
+    let mut body = Body::new();
+    // How many leading bytes of the body form complete documents; 0 until the first one arrives.
     let mut complete_length = 0;
     let mut deadline = None;
     loop {
@@ -41,12 +44,12 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
             None => response.chunk().await,
         };
         match chunk {
-            Ok(Some(chunk)) => extend_body(&mut bytes, &chunk)?,
+            Ok(Some(chunk)) => body.extend(&chunk)?,
             Err(error) if complete_length == 0 => return Err(indefinite(&error)),
             Ok(None) | Err(_) => break,
         }
 
-        complete_length += length_of_documents(&bytes[complete_length..]);
+        complete_length += length_of_documents(&body.bytes[complete_length..]);
         if complete_length > 0 {
             deadline.get_or_insert_with(|| Instant::now() + wait);
         }
@@ -54,15 +57,14 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
 
     // A broken connection can look like a body that ended normally. So we drop a truncated last
     // document, and treat a successful response without any complete document as a lost connection.
-    if is_unfinished_json(&bytes[complete_length..]) && response.status().is_success() {
+    if is_unfinished_json(&body.bytes[complete_length..]) && response.status().is_success() {
         if complete_length == 0 {
             return Err(Outcome::Info(Reason::new("connection-lost")));
         }
-        bytes.truncate(complete_length);
+        body.bytes.truncate(complete_length);
     }
 
-    let text = String::from_utf8_lossy(&bytes).into_owned();
-    Ok(Response { location, ..Response::new(response.status().as_u16(), text) })
+    Ok(Response { headers, ..Response::new(response.status().as_u16(), body.into_text()) })
 }
 
 /// Returns how many leading bytes in `bytes` form complete JSON documents.
@@ -89,7 +91,7 @@ pub(super) fn events(
     response: &Response,
     fields: impl Fn(&Response) -> Result<Answer, Outcome>,
 ) -> Result<Answer, Outcome> {
-    let documents: Result<Vec<Json>, _> =
+    let documents: Result<Vec<&RawValue>, _> =
         Deserializer::from_str(&response.text).into_iter().collect();
     // A single document, or a body that is not JSON, is read like any other response.
     let Some(documents) = documents.ok().filter(|documents| documents.len() > 1) else {
@@ -127,6 +129,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::client::connections::Connections;
+    use crate::client::tls::Tls;
     use crate::description::Description;
 
     /// Returns what we receive from a server that sends `raw`. If `breaks` is set, the server then
@@ -140,8 +144,9 @@ mod tests {
             socket.write_all(raw.as_bytes()).await.unwrap();
             (!breaks).then_some(socket)
         });
-        let client = crate::client::http::client(Duration::from_secs(60), &Description::default());
-        let response = receive(client.unwrap().get(url), Duration::from_millis(50)).await;
+        let tls = Tls::new(&Description::default()).unwrap();
+        let connections = Connections::new(tls.into(), Duration::from_secs(60));
+        let response = receive(connections.client().get(url), Duration::from_millis(50)).await;
         drop(server);
         response
     }
@@ -162,7 +167,7 @@ mod tests {
 
         let response = response_from(raw, false).await.unwrap();
         assert_eq!(response.status, 307);
-        assert_eq!(response.location.as_deref(), Some(url));
+        assert_eq!(response.header("location"), Some(url));
     }
 
     #[tokio::test]

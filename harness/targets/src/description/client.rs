@@ -21,8 +21,13 @@ pub struct ClientSpec {
     pub headers: BTreeMap<String, String>,
     /// The request that each client sends first. Its `value` becomes `{login}`.
     pub login: Option<Request>,
-    /// Whether clients use TLS. They accept any server certificate.
+    /// Whether clients use TLS. They verify the certificate of every server that Splitbrain did not
+    /// start.
     pub tls: bool,
+    /// A PEM file with certificates to trust in addition to the system's: an issuer's, or a server's own.
+    pub ca_certificate: Option<String>,
+    /// The host names in an external cluster's certificates, if those lack the nodes' `addresses`.
+    pub server_names: Vec<String>,
     /// A PEM file with the client certificate and its key.
     pub certificate: Option<String>,
     /// The header that carries an idempotency key.

@@ -12,8 +12,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::{Client, Method, RequestBuilder};
 use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
@@ -21,8 +19,9 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value as Json};
 use splitbrain_config::from_json;
-use splitbrain_results::secret;
 
+use super::pointer::HEADER;
+use super::response::Response;
 use super::unset::strip;
 use crate::template::{self, Values};
 
@@ -32,6 +31,10 @@ pub(super) const KINDS: [&str; 8] =
 
 /// The HTTP status for a success without a body.
 pub(crate) const NO_CONTENT: u16 = 204;
+
+/// The HTTP status for a request that the server has not completed, and may never complete (RFC 9110,
+/// section 15.3.3).
+pub(crate) const ACCEPTED: u16 = 202;
 
 /// A request to a node. Its strings are templates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -64,8 +67,8 @@ pub struct Request {
     pub body: Option<Json>,
     /// Form fields, which are sent instead of a body.
     pub form: BTreeMap<String, String>,
-    /// A matcher that a successful response must satisfy. The status must also be 2xx, unless the
-    /// matcher has `status`. It replaces the target's `ok`.
+    /// A matcher that a successful response must satisfy. The status must also be 2xx and not 202,
+    /// unless the matcher has `status`. It replaces the target's `ok`.
     pub ok: ResponseCheck,
     /// Responses that mean that the operation did not and will not take effect.
     pub fails: Vec<ResponseCheck>,
@@ -76,14 +79,18 @@ pub struct Request {
     /// applied operation from a refused one when both have a successful status.
     pub done: ResponseCheck,
     /// The error response to a refused operation, such as a compare-and-set that did not match. For
-    /// a compare-and-set the default is status 409 or 412.
+    /// a compare-and-set the default is status 412, or a 409 that shows a comparison.
     pub refused: ResponseCheck,
     /// A pointer to the value; by default the whole response. Append `:base64` to decode the value.
     pub value: Option<String>,
     /// A pointer to a list's values, such as `/kvs/*/value`; `*` matches every item. Append
     /// `:base64` to decode them.
     pub values: Option<String>,
-    /// In `read`: a pointer to the value's version, for a compare-and-set that uses `{version}`.
+    /// In `list` and `read-list`: a pointer to the next page's `{cursor}`, or to its URL if the request
+    /// has no `{cursor}`. By default, the `Link` header names the next page.
+    pub next: Option<String>,
+    /// In `read`: a pointer to the value's version, such as `header:ETag`, for a compare-and-set that
+    /// uses `{version}`.
     pub version: Option<String>,
     /// In `read-siblings`: a pointer to the context, which `write-siblings` sends back as `{context}`.
     pub context: Option<String>,
@@ -171,15 +178,21 @@ impl ResponseCheck {
         self.0.iter().any(|(key, wanted)| wanted.is_boolean() && is_wrong(answer.find(key)))
     }
 
+    /// Returns whether the response has any of the fields that this matcher tests.
+    pub(crate) fn finds_a_field(&self, answer: &Response) -> bool {
+        self.0.keys().any(|key| answer.lookup(key).is_some())
+    }
+
     /// Returns whether an HTTP response is a success, using this matcher as `ok`. By default we
-    /// require a 2xx status and no error in the body. A condition on the status replaces the first
+    /// require a 2xx status other than 202, and no error in the body. A condition on the status replaces the first
     /// rule, and a condition on the body replaces the second.
     pub(crate) fn accepts(&self, answer: &Response) -> bool {
         let checks_status = self.0.contains_key("status");
-        let checks_body = self.0.keys().any(|key| key != "status");
+        let checks_body = self.0.keys().any(|key| key != "status" && !key.starts_with(HEADER));
+        let is_completed = (200..300).contains(&answer.status) && answer.status != ACCEPTED;
 
         self.holds(answer)
-            && (checks_status || (200..300).contains(&answer.status))
+            && (checks_status || is_completed)
             && (checks_body || !answer.is_an_error())
     }
 
@@ -198,109 +211,6 @@ impl ResponseCheck {
             }
         })
     }
-}
-
-/// A complete response to a request: an HTTP response, or a command's or driver's output.
-#[derive(Clone, Debug, Default)]
-pub struct Response {
-    /// The status code.
-    pub status: u16,
-    /// The body.
-    pub text: String,
-    /// The parsed body; `null` if it is not JSON.
-    pub json: Json,
-    /// Whether only the closed connection marked the body's end, in which case it may be truncated.
-    pub(crate) is_close_delimited: bool,
-    /// The `Location` header.
-    pub location: Option<String>,
-}
-
-impl Response {
-    /// Creates a response from its status code and body.
-    pub fn new(status: u16, text: String) -> Response {
-        let json = serde_json::from_str(&text).unwrap_or_default();
-        Response { status, text, json, is_close_delimited: false, location: None }
-    }
-
-    /// Returns the body's first 300 characters with secrets masked, for error messages.
-    pub(crate) fn excerpt(&self) -> String {
-        format!("{:.300}", secret::masked(&self.text))
-    }
-
-    /// Returns the value at a pointer: `null` if there is none, and a list if the pointer has a
-    /// `*`. The empty pointer returns the whole body, even if it is not JSON.
-    pub fn find(&self, pointer: &str) -> Json {
-        match pointer {
-            "" if self.json.is_null() => Json::String(self.text.trim().to_string()),
-            _ => find(&self.json, pointer),
-        }
-    }
-
-    /// Whether the body might be truncated, because neither its framing nor its content proves that
-    /// it is complete. For example, `12` could be the start of `123`.
-    pub(crate) fn may_be_truncated(&self) -> bool {
-        self.is_close_delimited && !self.json.is_object() && !self.json.is_array()
-    }
-
-    /// Whether the body is a JSON document.
-    pub(crate) fn is_json(&self) -> bool {
-        !self.json.is_null() || self.text.trim() == "null"
-    }
-
-    /// Whether the body starts like a JSON object but doesn't parse. Several objects in a row are
-    /// fine.
-    pub(crate) fn is_broken_json(&self) -> bool {
-        let rest = self.text.trim_start().strip_prefix('{');
-        let mut documents = serde_json::Deserializer::from_str(&self.text).into_iter::<Json>();
-        !self.is_json()
-            && rest.is_some_and(|rest| rest.trim_start().starts_with('"'))
-            && documents.any(|document| document.is_err())
-    }
-
-    /// Whether the body reports an error. Some stores send errors with status 200. Others include
-    /// an `error` field in every response, which is `false`, `0` or empty on success. `{}` does
-    /// count as an error, because that is how JavaScript serializes exceptions.
-    pub(crate) fn is_an_error(&self) -> bool {
-        let begins = self.text.trim_start().get(..5);
-        let error = template::plain(&self.find("/error"));
-        begins.is_some_and(|word| word.eq_ignore_ascii_case("error"))
-            || !["", "false", "0", "[]"].contains(&error.as_str())
-    }
-}
-
-/// Resolves a pointer as [`Response::find`] does. The suffix `:base64` decodes the result.
-pub(crate) fn find(json: &Json, pointer: &str) -> Json {
-    if let Some(pointer) = pointer.strip_suffix(":base64") {
-        return decoded(find(json, pointer));
-    }
-    let Some((before, after)) = pointer.split_once("/*") else {
-        return json.pointer(pointer).cloned().unwrap_or_default();
-    };
-    match json.pointer(before) {
-        Some(Json::Array(items)) => items.iter().map(|item| find(item, after)).collect(),
-        Some(Json::Object(map)) => map.values().map(|item| find(item, after)).collect(),
-        _ => Json::Null,
-    }
-}
-
-fn decoded(json: Json) -> Json {
-    match json {
-        Json::Array(items) => items.into_iter().map(decoded).collect(),
-        Json::String(text) => match BASE64.decode(&text) {
-            Ok(bytes) => Json::String(String::from_utf8_lossy(&bytes).into_owned()),
-            // Keep the undecoded string. We report it later as a value that isn't an integer.
-            Err(_) => Json::String(text),
-        },
-        other => other,
-    }
-}
-
-/// Expands a pointer template such as `/{key}`, escaping the values.
-pub(crate) fn pointer(template: &str, values: Values<'_>) -> String {
-    // Escape after applying the filter, because the filter's result is the field name.
-    template::replace(template, |placeholder| {
-        template::plain(&placeholder.value(values)).replace('~', "~0").replace('/', "~1")
-    })
 }
 
 /// Expands a URL template, which is either a full URL or a path below `base`.
@@ -435,14 +345,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_in_a_pointer_is_encoded_before_it_is_escaped() {
-        let key = |_: &str| Some(Json::from("s/?"));
-
-        assert_eq!(pointer("/{key}", &key), "/s~1?");
-        assert_eq!(pointer("/{key:base64}", &key), "/cy8~1");
-    }
-
-    #[test]
     fn a_star_does_not_match_an_empty_string() {
         let check = ResponseCheck([("/leader".to_string(), Json::from("*"))].into());
 
@@ -457,9 +359,6 @@ mod tests {
     #[test]
     fn a_check_needs_status_text_and_all_pointers_to_match() {
         let answer = Response::new(503, r#"{"error":{"code":"14"},"kvs":[]}"#.to_string());
-        assert!(answer.is_an_error());
-        assert!(Response::new(200, "Error: database is locked".to_string()).is_an_error());
-        assert!(!Response::new(200, "done".to_string()).is_an_error());
         assert!(check(json!({ "status": [500, 503], "text": "code", "/error/code": 14 }), &answer));
         assert!(!check(json!({ "status": 503, "/error/code": 15 }), &answer));
         assert!(check(json!({ "/header": "", "/kvs": "*" }), &answer));
@@ -467,14 +366,13 @@ mod tests {
     }
 
     #[test]
-    fn a_star_matches_every_item_of_a_list_or_map() {
-        let answer = Response::new(200, r#"{"kvs":[{"v":"1"},{}],"all":{"b":2,"a":1}}"#.into());
-        assert_eq!(answer.find("/kvs/*/v"), json!(["1", null]));
-        assert_eq!(answer.find("/all/*"), json!([1, 2]));
-        assert_eq!(answer.find("/none/*"), Json::Null);
-        assert_eq!(Response::new(200, " 7\n".into()).find(""), json!(7));
-        assert_eq!(Response::new(200, "done".into()).find(""), json!("done"));
-        assert_eq!(pointer("/{key}", &|_| Some(json!("s/1"))), "/s~11");
+    fn status_202_is_a_success_only_if_the_target_says_so() {
+        let accepted = Response::new(ACCEPTED, String::new());
+
+        assert!(!ResponseCheck::default().accepts(&accepted));
+        assert!(
+            ResponseCheck([("status".to_string(), json!([200, 202]))].into()).accepts(&accepted)
+        );
     }
 
     #[test]

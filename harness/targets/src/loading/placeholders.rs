@@ -113,6 +113,10 @@ impl NameChecker<'_> {
     fn advice_on(&self, name: &str, scope: Scope) -> String {
         if name == "pid" && matches!(scope, Scope::Node(["pid"])) {
             "this target's nodes are not local processes".to_string()
+        } else if name == "cursor" && matches!(scope, Scope::Client(_)) {
+            "a listing needs `next`, a pointer to the cursor in its response".to_string()
+        } else if name == "version" && scope == Scope::Client(Some(OpKind::CompareAndSet)) {
+            "`read` needs a pointer to the version, such as `version: header:ETag`".to_string()
         } else if name.starts_with("env.") {
             "a variable name consists of letters, digits and `_`".to_string()
         } else if let Some(meant) = self.meant(name, scope) {
@@ -207,6 +211,8 @@ impl NameChecker<'_> {
         let is = |kinds: &[OpKind]| kind.is_none_or(|kind| kinds.contains(&kind));
         let reads = [Read, List, ReadList, ReadGuarded, ReadSiblings];
         let has_versions = http.get(&Read).is_some_and(|read| read.version.is_some());
+        let has_pages =
+            kind.and_then(|kind| http.get(&kind)).is_some_and(|list| list.next.is_some());
 
         // Each row has a condition, and the names that have a value if it holds.
         let names: [(bool, &[&str]); _] = [
@@ -217,6 +223,7 @@ impl NameChecker<'_> {
             (is(&[Watch]), &["wait-ms"]),
             (is(&[WriteSiblings]), &["context"]),
             (is(&[List, Watch]), &["after"]),
+            (is(&[List, ReadList]) && has_pages, &["cursor"]),
             (is(&[CompareAndSet]), &["expect"]),
             (is(&[CompareAndSet]) && has_versions, &["version"]),
             (is(&[Increment, Add]), &["by"]),

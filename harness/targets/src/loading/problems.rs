@@ -18,6 +18,7 @@ use super::spec::TargetSpec;
 use crate::COMMANDS;
 use crate::description::ClientPort;
 use crate::description::network_needs::RealAddress;
+use crate::description::pointer::HEADER;
 use crate::description::request::Request;
 use crate::description::{
     ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
@@ -616,6 +617,7 @@ impl Validator<'_> {
             let pointers = [
                 ("value", &request.value),
                 ("values", &request.values),
+                ("next", &request.next),
                 ("version", &request.version),
                 ("context", &request.context),
                 ("key", &request.key),
@@ -632,10 +634,15 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that a pointer follows RFC 6901, or starts with a filter or a placeholder.
+    /// Checks that a pointer follows RFC 6901, names a header, or starts with a filter or a placeholder.
     fn check_pointer(&mut self, path: &[&str], pointer: Option<&str>) {
         let Some(text) = pointer else { return };
-        if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
+        if text.eq_ignore_ascii_case("etag") || text.to_ascii_lowercase().starts_with("x-") {
+            self.add(path, format!("`{text}` is not a JSON pointer; write `{HEADER}{text}`"));
+        } else if !text.is_empty()
+            && !text.starts_with(['/', ':', '{'])
+            && !text.starts_with(HEADER)
+        {
             // People often write a jq or JSONPath expression instead, such as `$.data.value`.
             let parts = text.trim_start_matches('$').split(['.', '[', ']']);
             let parts = parts.map(|part| part.trim_matches(['\'', '"']));

@@ -21,6 +21,7 @@ use super::example;
 use crate::text::RunDetail;
 use crate::text::layout::document::Document;
 use crate::text::layout::{table, words};
+use crate::text::sections::{counterexample, exchanges};
 
 /// The maximum number of symptoms to show. The rest are usually consequences, and the report lists
 /// them.
@@ -190,12 +191,15 @@ fn crash_symptom(crash: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -
 
 fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Option<Symptom> {
     let main = main_anomaly(&run.judgements, run.main_kind())?;
-    if !run.fails_for(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind)) {
-        return None;
-    }
+    let kind = splitbrain_record::Symptom::Anomaly(main.anomaly.kind);
+    let finding = run.failures().find(|finding| finding.symptom == kind)?;
 
     let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
     let mut doc = symptom(&[vec![summary], notes].concat());
+    if finding.is_baseline {
+        let proof = counterexample::proof(main.anomaly, &detail.history);
+        exchanges::doubt_target(&mut doc, &proof, &detail.exchanges);
+    }
     if matches!(medium, Medium::Screen | Medium::Page) {
         example::section(&mut doc, main.anomaly, &detail.history);
     }

@@ -61,7 +61,8 @@ pub fn history_report(report: &HistoryReport<'_>, style: &Style) -> String {
 
     gates::checkers(&mut doc, judgements, None);
     if let Some(main) = main_anomaly::main_anomaly(judgements, None) {
-        let run = RunData { history, events: &[], faults: &[], recheck };
+        let run =
+            RunData { history, events: &[], faults: &[], exchanges: &Default::default(), recheck };
         counterexample::section(&mut doc, main.anomaly, Some(run));
     }
     next::exit(&mut doc, report.exit_code, report.exit_reason);

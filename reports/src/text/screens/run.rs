@@ -128,6 +128,7 @@ fn proof(doc: &mut Document, run: &RunRecord, detail: Option<&RunDetail>) {
         history: &detail.history,
         events: &detail.events,
         faults: &run.faults,
+        exchanges: &detail.exchanges,
         recheck: run.recheck.as_ref(),
     });
     counterexample::section(doc, main.anomaly, data);

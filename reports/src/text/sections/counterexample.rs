@@ -14,8 +14,9 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind};
 use splitbrain_history::{History, Operation, OperationId, Origin};
 use splitbrain_judge::measure::cluster::ClusterHistory;
 use splitbrain_judge::wording;
-use splitbrain_record::{EventRecord, FaultRecord, Opinion, Recheck, units};
+use splitbrain_record::{EventRecord, Exchanges, FaultRecord, Opinion, Recheck, units};
 
+use super::exchanges;
 use crate::text::layout::document::Document;
 use crate::text::layout::table::{Table, shortened};
 use crate::text::layout::words;
@@ -37,6 +38,7 @@ pub(crate) struct RunData<'a> {
     /// Empty for a history that was recorded elsewhere.
     pub(crate) events: &'a [EventRecord],
     pub(crate) faults: &'a [FaultRecord],
+    pub(crate) exchanges: &'a Exchanges,
     pub(crate) recheck: Option<&'a Recheck>,
 }
 
@@ -64,6 +66,7 @@ pub(crate) fn section(doc: &mut Document, anomaly: &Anomaly, run: Option<RunData
         doc.item("  ", &format!("{} sent {} {when}.", culprit.client, culprit.op));
     }
     doc.items("  ", run.recheck.map(second_opinion));
+    exchanges::section(doc, &shown, run.exchanges);
 }
 
 /// Lists the operations, each with the cluster's state if we recorded it.
@@ -342,7 +345,9 @@ mod tests {
         let history = builder.history();
         anomaly.operations = (0..history.operations.len() as u32).map(OperationId).collect();
         let events = events.records();
-        let around = RunData { history: &history, events: &events, faults, recheck: None };
+        let exchanges = &Exchanges::new();
+        let around =
+            RunData { history: &history, events: &events, faults, exchanges, recheck: None };
         let mut doc = Document::default();
         section(&mut doc, &anomaly, Some(around));
         let lines = doc.lines();

@@ -416,7 +416,11 @@ mod tests {
         let listed = run.judgements.iter().map(|judgement| judgement.anomalies.len()).max();
         assert_eq!(listed, Some(Judgement::ANOMALIES_MAX));
         let mut doc = Document::default();
-        section(&mut doc, &run, &RunDetail { history, events: Vec::new() });
+        section(
+            &mut doc,
+            &run,
+            &RunDetail { history, events: Vec::new(), exchanges: Default::default() },
+        );
         let lines = doc.lines();
         let columns = lines.iter().find(|line| line.starts_with("  ok/s")).unwrap();
         let columns = columns.chars().filter(|glyph| theme::LEVELS.contains(glyph)).count();

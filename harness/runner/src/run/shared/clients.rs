@@ -342,7 +342,7 @@ impl Worker {
         let mut restore = self.pool.cluster.restore_stage();
         let stage =
             restore.wait_for(|stage| *stage != RestoreStage::Rebuilding).await.map(|stage| *stage);
-        self.pool.recorder.invoke(self.id, self.node, origin, op);
+        let invocation = self.pool.recorder.invoke(self.id, self.node, origin, op);
         // The client reaches each node through a proxy, whose byte count shows whether a request went
         // there.
         let bytes_before = self.forwarded_bytes();
@@ -366,6 +366,11 @@ impl Worker {
             outcome = Outcome::Info(Reason::new("served during the backup"));
         }
 
+        // The checkers take a list for a snapshot, and would blame the store for our torn one.
+        if matches!(origin, Origin::Load(_)) && self.client.is_torn() {
+            outcome = Outcome::Fail(Reason::new(Reason::UNSUPPORTED));
+        }
+
         let must_reconnect = matches!(outcome, Outcome::Info(_));
         if must_reconnect {
             let may_have_arrived =
@@ -375,6 +380,7 @@ impl Worker {
             }
         }
         self.pool.recorder.complete(self.id, route, &outcome);
+        self.pool.recorder.exchanges.add(invocation, self.client.take_exchanges());
 
         if must_reconnect {
             self.reconnect(&outcome);

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use splitbrain_history::Origin;
-use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome};
+use splitbrain_history::operation::{NodeId, Op, Outcome};
+use splitbrain_record::Invocation;
 use splitbrain_targets::Client;
 
 /// A client for one node, used by the preflight and for sampling replicas.
@@ -18,33 +19,32 @@ pub(crate) struct DirectClient {
 }
 
 impl DirectClient {
-    fn complete(&self, id: ClientId, outcome: Outcome) -> Outcome {
+    fn complete(&mut self, invocation: Invocation, outcome: Outcome) -> Outcome {
         let node = self.client.redirected_to().unwrap_or(self.node);
-        self.recorder.complete(id, Route { node, ..Route::to(self.node) }, &outcome);
+        self.recorder.complete(invocation.client, Route { node, ..Route::to(self.node) }, &outcome);
+        self.recorder.exchanges.add(invocation, self.client.take_exchanges());
         outcome
     }
 
     /// Records the invocation. Each call gets its own ID, because a cancelled call stays open in
     /// the history.
-    fn invoke(&self, op: &Op) -> ClientId {
-        let id = self.recorder.next_probe_id();
-        self.recorder.invoke(id, self.node, Origin::Probe, op);
-        id
+    fn invoke(&self, op: &Op) -> Invocation {
+        self.recorder.invoke(self.recorder.next_probe_id(), self.node, Origin::Probe, op)
     }
 }
 
 #[async_trait]
 impl Client for DirectClient {
     async fn call(&mut self, op: &Op) -> Outcome {
-        let id = self.invoke(op);
+        let invocation = self.invoke(op);
         let outcome = self.client.call(op).await;
-        self.complete(id, outcome)
+        self.complete(invocation, outcome)
     }
 
     async fn call_final(&mut self, op: &Op) -> Outcome {
-        let id = self.invoke(op);
+        let invocation = self.invoke(op);
         let outcome = self.client.call_final(op).await;
-        self.complete(id, outcome)
+        self.complete(invocation, outcome)
     }
 
     fn redirected_to(&self) -> Option<NodeId> {

@@ -16,8 +16,11 @@ use parking_lot::Mutex;
 use splitbrain_history::jsonl::{self, Writer};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome};
 use splitbrain_history::{History, Micros, Operation, Origin, Timestamp};
+use splitbrain_record::Invocation;
 use splitbrain_results::write_behind::WriteBehind;
 use splitbrain_testbed::clock::Clock;
+
+use crate::exchanges::ExchangeLog;
 
 /// The first client ID for probes. This leaves the small IDs, which appear in reports, for the
 /// load's clients.
@@ -27,6 +30,7 @@ const FIRST_PROBE_ID: u32 = 1_000_000_000;
 pub(crate) struct Recorder {
     clock: Clock,
     file: Mutex<HistoryFile>,
+    pub(crate) exchanges: ExchangeLog,
     load: Mutex<LoadCounts>,
     probes: AtomicU32,
     /// The first client ID that the history has not used.
@@ -71,7 +75,12 @@ struct HistoryFile {
 
 impl Recorder {
     /// Creates a history file that continues from `past`, which must have no open operations.
-    pub(crate) fn create(path: &Path, past: &History, clock: Clock) -> io::Result<Recorder> {
+    pub(crate) fn create(
+        path: &Path,
+        exchanges: ExchangeLog,
+        past: &History,
+        clock: Clock,
+    ) -> io::Result<Recorder> {
         let operations = &past.operations;
         let next_seq =
             operations.iter().filter_map(|operation| Some(operation.completed?.seq + 1)).max();
@@ -81,6 +90,7 @@ impl Recorder {
         let recorder = Recorder {
             clock,
             file: Mutex::new(HistoryFile { next_seq: next_seq.unwrap_or(0), writer: Some(writer) }),
+            exchanges,
             load: Mutex::default(),
             probes: AtomicU32::new(0),
             first_client: first_client.unwrap_or(0),
@@ -97,8 +107,16 @@ impl Recorder {
     }
 
     /// Records an invocation, just before the client sends its first byte.
-    pub(crate) fn invoke(&self, client: ClientId, node: NodeId, origin: Origin, op: &Op) {
-        self.write(None, |writer, stamp| writer.invoke(stamp, client, Some(node), origin, op));
+    pub(crate) fn invoke(
+        &self,
+        client: ClientId,
+        node: NodeId,
+        origin: Origin,
+        op: &Op,
+    ) -> Invocation {
+        let us =
+            self.write(None, |writer, stamp| writer.invoke(stamp, client, Some(node), origin, op));
+        Invocation { client, us }
     }
 
     /// Records a completion, once the client has read the whole response or given up.
@@ -170,16 +188,18 @@ impl Recorder {
     /// Writes the trailer, waits for the disk, and returns the first write error, if any.
     /// Operations recorded after this are dropped.
     pub(crate) fn finish(&self) -> io::Result<()> {
+        self.exchanges.flush();
         let writer = self.file.lock().writer.take();
         writer.map_or(Ok(()), |writer| writer.finish().map(drop))
     }
 
     /// Writes a line with the next sequence number, timestamped with `at` (by default, now).
+    /// Returns that time.
     fn write(
         &self,
         at: Option<Micros>,
         line: impl FnOnce(&mut Writer<WriteBehind>, Timestamp) -> io::Result<()>,
-    ) {
+    ) -> Micros {
         let mut file = self.file.lock();
         let stamp = Timestamp { seq: file.next_seq, at: at.unwrap_or_else(|| self.clock.now()) };
         file.next_seq += 1;
@@ -187,6 +207,7 @@ impl Recorder {
             // `finish` reports the first error.
             line(writer, stamp).ok();
         }
+        stamp.at
     }
 }
 
@@ -205,8 +226,11 @@ mod tests {
 
     use super::*;
 
-    fn no_past() -> History {
-        History { header: Header::new("set", 3), operations: Default::default(), complete: false }
+    fn recorder(path: &Path) -> Recorder {
+        let header = Header::new("set", 3);
+        let past = History { header, operations: Default::default(), complete: false };
+        let exchanges = ExchangeLog::create(Path::new("/dev/null")).unwrap();
+        Recorder::create(path, exchanges, &past, Clock::start()).unwrap()
     }
 
     fn record(recorder: &Recorder, elements: i64) {
@@ -224,7 +248,7 @@ mod tests {
         let path = directory.path().join("history.jsonl");
         mkfifo(&path, Mode::S_IRWXU).unwrap();
         let held = OpenOptions::new().read(true).write(true).open(&path).unwrap();
-        let recorder = Recorder::create(&path, &no_past(), Clock::start()).unwrap();
+        let recorder = recorder(&path);
         let recorder = Arc::new(recorder);
         let (done, recorded) = mpsc::channel();
         let stalled = recorder.clone();
@@ -245,8 +269,7 @@ mod tests {
 
     #[test]
     fn finish_reports_a_full_disk() {
-        let recorder =
-            Recorder::create(Path::new("/dev/full"), &no_past(), Clock::start()).unwrap();
+        let recorder = recorder(Path::new("/dev/full"));
         record(&recorder, 10);
         let error = recorder.finish().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);

@@ -1,5 +1,6 @@
 //! Writes a run's history and event files, and feeds the progress display.
 
+use crate::exchanges::ExchangeLog;
 use crate::run::shared::recorder::Recorder;
 
 use std::sync::Arc;
@@ -32,7 +33,7 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Creates both files, and subscribes `listener` to the events. The history continues from
+    /// Creates the files, and subscribes `listener` to the events. The history continues from
     /// `past`.
     pub(crate) fn start(
         directory: &RunDirectory,
@@ -40,8 +41,12 @@ impl Recording {
         clock: Clock,
         listener: Listener,
     ) -> anyhow::Result<Recording> {
+        let exchanges_path = directory.exchanges();
+        let exchanges = ExchangeLog::create(&exchanges_path)
+            .with_context(|| format!("cannot write {}", exchanges_path.display()))?;
+
         let history_path = directory.history();
-        let recorder = Recorder::create(&history_path, past, clock)
+        let recorder = Recorder::create(&history_path, exchanges, past, clock)
             .map(Arc::new)
             .with_context(|| format!("cannot write {}", history_path.display()))?;
 

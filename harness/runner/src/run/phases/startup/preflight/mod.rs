@@ -17,7 +17,7 @@ use splitbrain_history::operation::OpKind;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::secret;
 use splitbrain_targets::Target;
-use splitbrain_targets::client::omissions;
+use splitbrain_targets::client::{advice, omissions};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::Cluster;
 
@@ -148,6 +148,9 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
         trial.name
     );
 
+    if let Some(help) = advice::for_outcome(&rejection.outcome) {
+        return Diagnostic::new(message, help);
+    }
     if rejection.is_of_absent_key() {
         let help = match target.description().client.driver {
             Some(_) => "this key was never written, so the driver must return `\"value\":null`",

@@ -26,7 +26,7 @@ pub(crate) struct Rejection {
     pub node: NodeId,
     pub op: Op,
     expected: Expect,
-    outcome: Outcome,
+    pub outcome: Outcome,
     /// The raw response from the store or driver.
     answer: String,
 }

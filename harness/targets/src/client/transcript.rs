@@ -1,0 +1,127 @@
+//! Keeps the text of one operation's requests and responses, so that a report can show what the store
+//! really said.
+
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, ETAG, HeaderName, LINK, LOCATION};
+use splitbrain_record::{Exchange, units};
+use splitbrain_results::secret;
+
+use crate::description::{ClientSpec, Response};
+
+/// How many exchanges we keep for one operation. Redirects and pages make several.
+const EXCHANGES_MAX: usize = 3;
+
+/// How many bytes we keep from the start and from the end of a long text.
+const KEPT: usize = 500;
+
+/// How many bytes around a cut we search for secrets, since half a secret would not be recognized.
+const MASKED: usize = 8 << 10;
+
+/// The last exchanges of one operation.
+#[derive(Default)]
+pub(crate) struct Transcript(Vec<Exchange>);
+
+impl Transcript {
+    pub(super) fn add(&mut self, request: String, response: Option<String>) {
+        if self.0.len() == EXCHANGES_MAX {
+            self.0.remove(0);
+        }
+        self.0.push(Exchange { request, response });
+    }
+
+    pub(super) fn take(&mut self) -> Vec<Exchange> {
+        std::mem::take(&mut self.0)
+    }
+
+    /// Replaces a login token with its placeholder.
+    pub(super) fn hide_login(&mut self, token: &str) {
+        /// A shorter token would match ordinary text.
+        const TOKEN_MIN: usize = 4;
+        if token.len() < TOKEN_MIN {
+            return;
+        }
+
+        let in_url = crate::template::url("{token}", &|_| Some(token.into()), "");
+        for Exchange { request, response } in &mut self.0 {
+            for text in std::iter::once(request).chain(response) {
+                *text = text.replace(token, "{login}").replace(&in_url, "{login}");
+            }
+        }
+    }
+}
+
+/// Formats a request: `PUT /kv/r0 [if-match: "3"] {"value":"7"}`. We leave out the headers that all
+/// requests have, because they carry the login.
+pub(super) fn request_text(request: &reqwest::Request, spec: &ClientSpec) -> String {
+    let url = request.url();
+    let mut text = format!("{} {}", request.method(), url.path());
+    text.extend(url.query().map(|query| format!("?{query}")));
+
+    let is_common = |name: &HeaderName| {
+        [AUTHORIZATION, COOKIE, CONTENT_TYPE].contains(name)
+            || spec.headers.keys().any(|common| common.eq_ignore_ascii_case(name.as_str()))
+    };
+    for (name, value) in request.headers().iter().filter(|(name, _)| !is_common(name)) {
+        text += &format!(" [{name}: {}]", String::from_utf8_lossy(value.as_bytes()));
+    }
+
+    let body = request.body().and_then(reqwest::Body::as_bytes).unwrap_or_default();
+    joined(&text, &String::from_utf8_lossy(body))
+}
+
+/// Formats a response: `200 [etag: "4"] {"value":"7"}`.
+pub(super) fn response_text(response: &Response) -> String {
+    let mut text = response.status.to_string();
+    for name in [ETAG, LINK, LOCATION] {
+        text.extend(response.header(name.as_str()).map(|value| format!(" [{name}: {value}]")));
+    }
+    joined(&text, &response.text)
+}
+
+fn joined(head: &str, body: &str) -> String {
+    format!("{} {}", abridged(head), abridged(body)).trim_end().to_string()
+}
+
+/// Masks a text's secrets, and cuts out the middle if it is long.
+pub(super) fn abridged(text: &str) -> String {
+    if text.len() <= 2 * KEPT {
+        return secret::masked(text);
+    }
+
+    let start = secret::masked(first(text, MASKED));
+    let end = secret::masked(last(text, MASKED));
+    let size = units::counted(text.len() as u64, "byte");
+    format!("{} [... {size} in all ...] {}", first(&start, KEPT), last(&end, KEPT))
+}
+
+fn first(text: &str, bytes: usize) -> &str {
+    &text[..text.floor_char_boundary(bytes)]
+}
+
+fn last(text: &str, bytes: usize) -> &str {
+    &text[text.ceil_char_boundary(text.len().saturating_sub(bytes))..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_leaves_no_part_of_a_secret() {
+        secret::remember("TRANSCRIPT_KEY", "zq8-vk3-xw7-jm2");
+        let text = format!("{}zq8-vk3-xw7-jm2{}more", "é".repeat(KEPT / 2 - 4), "é".repeat(KEPT));
+
+        let abridged = abridged(&text);
+        assert!(!abridged.contains("zq8"), "{abridged}");
+        assert!(abridged.contains("bytes in all") && abridged.ends_with("more"), "{abridged}");
+    }
+
+    #[test]
+    fn a_login_token_is_replaced_in_a_url_too() {
+        let mut transcript = Transcript::default();
+        transcript.add("GET /k?t=a%2Fbcd".into(), Some("401 a/bcd expired".into()));
+        transcript.hide_login("a/bcd");
+
+        let response = Some("401 {login} expired".to_string());
+        assert_eq!(transcript.take(), [Exchange { request: "GET /k?t={login}".into(), response }]);
+    }
+}
