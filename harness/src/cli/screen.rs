@@ -3,13 +3,13 @@
 //! Much of what we print comes from files that someone else wrote. For example, a run's name in a
 //! downloaded `summary.json` could hold an escape sequence that rewrites the reader's screen. So we
 //! replace every control character here, except line feeds, tabs and our own colors. We also mask
-//! the passwords in URLs, and disarm any text that a CI runner would take for a command.
+//! secrets, and disarm any text that a CI runner would take for a command.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use splitbrain_record::page;
-use splitbrain_results::url_password;
+use splitbrain_results::secret;
 
 use super::style;
 
@@ -74,9 +74,9 @@ pub(super) fn filtered(text: &str, keeps_colors: bool) -> String {
     page::without_workflow_commands(&printable(text, keeps_colors))
 }
 
-/// Removes passwords and control characters.
+/// Removes secrets and control characters.
 fn printable(text: &str, keeps_colors: bool) -> String {
-    let text = url_password::masked(text);
+    let text = secret::masked_record(text);
     let mut pieces = text.split('\x1b');
 
     let mut shown = page::without_controls(pieces.next().unwrap_or_default());

@@ -22,7 +22,7 @@ use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId};
 use splitbrain_record::{Diagnostic, Invariant, Leaders};
 use splitbrain_results::nofollow::Dir;
-use splitbrain_results::{secret, temporary, url_password};
+use splitbrain_results::{secret, temporary};
 use tempfile::TempDir;
 
 use super::client::conflicts::Conflicts;
@@ -316,7 +316,9 @@ impl Target {
     pub fn settings(&self) -> BTreeMap<String, String> {
         let settings = self.spec.all_settings().into_iter();
         let given = settings.filter(|(_, value)| !value.is_empty());
-        given.map(|(name, value)| (name, url_password::masked(&value))).collect()
+        given
+            .map(|(name, value)| (name.clone(), secret::literal::masked_setting(&name, &value)))
+            .collect()
     }
 
     /// Returns the node program's path; empty for an external cluster.

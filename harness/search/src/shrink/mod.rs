@@ -374,7 +374,7 @@ impl Shrinker<'_, '_> {
 
         let path = self.campaign.batch.directory.path().join("shrunk.yaml");
         let suite = plan.to_suite(&format!("{}-shrunk", plan.name));
-        directory::write(&path, suite::write(&suite, &header))?;
+        directory::write(&path, splitbrain_results::plan::to_text(&suite, &header))?;
         Ok(path.display().to_string())
     }
 }

@@ -172,10 +172,41 @@ pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult 
         summary.runs.push(run);
     }
 
+    for run in unrecorded_failures(suite, &summary, args) {
+        lines.push_str(&line(run.result, &run.name, "failed, but was not saved in the summary"));
+        summary.runs.push(run);
+    }
+
     let summary = judge::conclude(summary);
     let gap = if lines.is_empty() { "" } else { "\n" };
     print(&format!("{lines}{gap}exit {}: {}\n", summary.exit_code, summary.exit_reason));
     Ok(ExitCode::from_result(summary.result))
+}
+
+/// Returns the runs that prove a failure, although SIGKILL or a full disk kept them out of an
+/// unfinished summary. Any other result of such a run doesn't count, since its files may be cut short.
+fn unrecorded_failures(
+    suite: &SuiteDirectory,
+    summary: &SuiteRecord,
+    args: &Args,
+) -> Vec<RunRecord> {
+    let is_unfinished = summary.plan.gaps.iter().any(|gap| gap.cause == Cause::Interrupted);
+    if !is_unfinished {
+        return Vec::new();
+    }
+
+    let mut runs = Vec::new();
+    let entries = std::fs::read_dir(suite.path()).into_iter().flatten().flatten();
+    for path in entries.map(|entry| entry.path()) {
+        let is_recorded = summary.runs.iter().any(|run| suite.run(&run.directory).path() == path);
+        if !is_recorded && let Ok(Some((run, _))) = rejudge(&path, args) {
+            runs.push(run);
+        }
+    }
+
+    runs.retain(|run| run.result == RunResult::Fail);
+    runs.sort_by(|left, right| left.name.cmp(&right.name));
+    runs
 }
 
 /// Returns the record for a run that cannot be judged again.

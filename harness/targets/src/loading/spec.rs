@@ -220,7 +220,11 @@ impl fmt::Display for TargetSpec {
         let plural = if self.nodes == 1 { "" } else { "s" };
         write!(f, "{}, {} node{plural}", self.kind, self.nodes)?;
         for (name, value) in self.settings.iter().chain(&self.set) {
-            write!(f, ", {name} {value}")?;
+            write!(
+                f,
+                ", {name} {}",
+                splitbrain_results::secret::literal::masked_setting(name, value)
+            )?;
         }
         Ok(())
     }

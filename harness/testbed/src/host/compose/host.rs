@@ -59,10 +59,8 @@ const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 
 const KILLED: ExitStatus = ExitStatus::Signal(UnixSignal::SIGKILL as i32);
 
-/// Appends container `$1`'s output since time `$2` to the logs in `$3`. When the container exits,
-/// prints its exit code and exit time.
-const FOLLOW: &str = r#"
-docker logs --follow --since "$2" "$1" >>"$3/stdout.log" 2>>"$3/stderr.log"
+/// When container `$1` exits, prints its exit code and exit time.
+const WAIT: &str = r#"
 docker wait "$1" >/dev/null && docker inspect --format '{{.State.ExitCode}} {{.State.FinishedAt}}' "$1""#;
 
 /// Held by the run whose project is up. Two copies of a project could ask for the same subnet.
@@ -238,13 +236,18 @@ impl ComposeHost {
     /// Copies a container's output to its node's logs, and reports its exit.
     fn follow(&self, process: Arc<MainProcess>, since: &str) {
         let container = self.container(process.node);
-        let folder = self.topology.nodes[&process.node].folder.to_string_lossy();
-        let argv = ["sh", "-c", FOLLOW, "splitbrain", &container, since, &folder].map(String::from);
+        let folder = self.topology.nodes[&process.node].folder.clone();
+        let logs = ["docker", "logs", "--follow", "--since", since, &container].map(String::from);
+        let wait = ["sh", "-c", WAIT, "splitbrain", &container].map(String::from);
 
         let commands = self.commands.clone();
         let lost = self.lost.clone();
         tokio::spawn(async move {
-            let output = match commands.run(&argv, FOREVER).await {
+            let ended = async {
+                commands.run_as_log(&logs, &folder, FOREVER).await?;
+                commands.run(&wait, FOREVER).await
+            };
+            let output = match ended.await {
                 Ok((_, output)) => output,
                 Err(error) => format!("{error:#}"),
             };
@@ -375,7 +378,9 @@ impl ComposeHost {
         let logs = self.compose(&arguments, ENGINE_TIMEOUT).await;
 
         let file = self.files.0.path().join("compose.log");
-        if let Err(error) = logs.and_then(|logs| directory::write(&file, logs + "\n")) {
+        if let Err(error) =
+            logs.and_then(|logs| directory::write(&file, secret::masked(&logs) + "\n"))
+        {
             tracing::warn!("cannot save the logs of the other services: {error:#}");
         }
     }
@@ -602,7 +607,7 @@ impl Containers for ComposeHost {
     }
 }
 
-/// Parses the last line that [`FOLLOW`] printed: the container's exit code and exit time.
+/// Parses the last line that [`WAIT`] printed: the container's exit code and exit time.
 fn parse_container_end(output: &str) -> Option<(i32, &str)> {
     let (code, time) = output.lines().last()?.split_once(' ')?;
     Some((code.parse().ok()?, time))
