@@ -1,8 +1,8 @@
 //! Quotes the requests and responses behind a proof's operations:
 //!
 //! ```text
-//! c2 > PUT /kv/r0 8
-//! c2 < 200 {"stored":false}
+//! | c2 > PUT /kv/r0 8
+//! | c2 < 200 {"stored":false}
 //! ```
 
 use splitbrain_history::Operation;
@@ -66,6 +66,14 @@ fn quote(doc: &mut Document, operation: &Operation, exchange: &Exchange, limit: 
     let client = operation.client;
     let response = exchange.response.as_deref().unwrap_or("(no response)");
 
-    doc.item("    ", &format!("| {client} > {}", shortened(&exchange.request, limit)));
-    doc.item("    ", &format!("| {client} < {}", shortened(response, limit)));
+    doc.quote([
+        format!("{client} > {}", one_line(&exchange.request, limit)),
+        format!("{client} < {}", one_line(response, limit)),
+    ]);
+}
+
+/// Joins a text's lines, because pretty-printed JSON would fill the screen.
+fn one_line(text: &str, limit: usize) -> String {
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    shortened(&lines.join(" "), limit)
 }
