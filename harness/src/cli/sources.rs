@@ -19,6 +19,7 @@ use splitbrain_targets::loading::{TargetSpec, limits, standalone};
 use super::Failure;
 
 /// A suite and the SHA-256 of its file.
+#[derive(Clone)]
 pub(super) struct HashedSuite {
     pub(super) suite: Suite,
     /// The hash, in hexadecimal.
