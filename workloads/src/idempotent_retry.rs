@@ -21,6 +21,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
 use crate::OutOfRange;
+use crate::request_keys::Sender;
 
 /// The `idempotent-retry` workload's parameters.
 #[skip_serializing_none]
@@ -167,9 +168,8 @@ impl Generator for RetryGenerator {
 
         self.appended += 1;
         self.position += 1;
-        let number = u64::from(self.appended);
-        let op = Op::Append { key: key(list), value: Value(number as i64) };
-        Some(Op::Once { request: RequestKey(number), op: Box::new(op) })
+        let op = Op::Append { key: key(list), value: Value(self.appended.into()) };
+        Some(Op::Once { request: Sender::Retries.key(self.appended), op: Box::new(op) })
     }
 
     /// Resends the last request, to test that the store remembers its key across the fault. Also

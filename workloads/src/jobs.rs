@@ -14,12 +14,13 @@ use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::{
-    Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, RequestKey, Token, Value,
+    Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Token, Value,
 };
 use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
 use crate::OutOfRange;
+use crate::request_keys::Sender;
 
 /// The `jobs` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -145,7 +146,7 @@ impl Generator for JobsGenerator {
         Some(match worker {
             Some(Worker::Running(job, _)) => {
                 let op = Box::new(Op::Append { key: list_of_job(job), value: job });
-                Op::Once { request: RequestKey(job.0 as u64), op }
+                Op::Once { request: Sender::Jobs.key(job.0 as u32), op }
             }
             Some(Worker::Releasing(job, token)) => {
                 Op::Release { lock: lease(job), holder: client, token }

@@ -24,6 +24,7 @@ mod lock;
 mod log;
 mod queue;
 mod register;
+pub mod request_keys;
 pub mod rewrite;
 pub mod schema;
 mod sessions;

@@ -10,10 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use splitbrain_history::operation::{
-    ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, RequestKey, Step, StepReply,
-    Token, Transaction, Value,
+    ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Step, StepReply, Token,
+    Transaction, Value,
 };
 use splitbrain_history::{History, Kind, Micros, Operation};
+
+use crate::request_keys::Sender;
 
 /// The first value that rewrites use. No generator gets this high.
 pub const FIRST_VALUE: i64 = 1_000_000_000;
@@ -267,7 +269,7 @@ impl LastWrite {
 
             (Op::Once { .. }, _) if self.kind == Kind::Jobs => self.op.clone(),
             (Op::Once { .. }, _) => {
-                let request = RequestKey(value.0.unsigned_abs());
+                let request = Sender::RetriesAudit.key(u32::try_from(value.0).ok()?);
                 Op::Once { request, op: Box::new(Op::Append { key, value }) }
             }
 

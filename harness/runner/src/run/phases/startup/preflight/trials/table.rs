@@ -154,8 +154,8 @@ fn siblings(scratch: &Scratch<'_>) -> Vec<Probe> {
 fn append(scratch: &Scratch<'_>) -> Vec<Probe> {
     let [key, absent] = ['a', 'b'].map(|label| scratch.key(label, OpKind::Append));
     let mut append = Op::Append { key: key.clone(), value: FIRST };
-    if scratch.usage.needs(Capability::IdempotencyKey) {
-        append = Op::Once { request: scratch.request(), op: Box::new(append) };
+    if let Some(request) = scratch.request() {
+        append = Op::Once { request, op: Box::new(append) };
     }
 
     let mut probes = vec![(append, Expect::Success)];

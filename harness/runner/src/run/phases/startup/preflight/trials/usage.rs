@@ -7,6 +7,7 @@ use splitbrain_history::operation::{
 };
 use splitbrain_history::seed::Seed;
 use splitbrain_workloads::WorkloadSpec;
+use splitbrain_workloads::request_keys::Sender;
 
 /// How many example operations we generate. Each has its own client, and a workload's first 1000
 /// clients may all be watchers.
@@ -22,6 +23,8 @@ pub(crate) struct Usage {
     /// The read consistency levels, starting with the default one.
     levels: Vec<Consistency>,
     examples: Vec<Op>,
+    /// The range for the trials' idempotency keys, if the workload uses such keys.
+    sender: Option<Sender>,
     /// Whether the target ships with Splitbrain. If so, an empty context isn't caused by a typo in
     /// a pointer, but by a setting that doesn't track causality.
     pub is_shipped: bool,
@@ -40,7 +43,8 @@ impl Usage {
         }
 
         let levels = read_levels(&examples, reads_locally);
-        Usage { kinds, capabilities: workload.needs(), levels, examples, is_shipped: false }
+        let sender = Sender::for_preflight(&workload.kind());
+        Usage { kinds, capabilities: workload.needs(), levels, examples, sender, is_shipped: false }
     }
 
     /// Returns the usage for a client whose workload is not known.
@@ -50,6 +54,7 @@ impl Usage {
             capabilities: Vec::new(),
             levels: vec![Consistency::Linearizable],
             examples: Vec::new(),
+            sender: None,
             is_shipped: false,
         }
     }
@@ -121,8 +126,8 @@ impl Scratch<'_> {
         ClientId(1_000_000_000 + 2 * self.attempt + index)
     }
 
-    /// Returns an idempotency key that's higher than any workload uses.
-    pub(crate) fn request(&self) -> RequestKey {
-        RequestKey(1_000_000_000 + u64::from(self.attempt))
+    /// Returns this attempt's idempotency key, if the workload uses such keys.
+    pub(crate) fn request(&self) -> Option<RequestKey> {
+        self.usage.sender.map(|sender| sender.key(self.attempt))
     }
 }
