@@ -425,8 +425,8 @@ fn witnesses<'h>(
     )
 }
 
-/// Returns the last write in each counterexample of this kind, if every counterexample ends with a
-/// final read.
+/// Returns the last write in each counterexample of this kind, if a final read missed every one of
+/// them.
 fn missed_by_final_reads<'h>(
     history: &'h History,
     judgement: &Judgement,
@@ -435,7 +435,9 @@ fn missed_by_final_reads<'h>(
     let mut ids = Vec::new();
     for anomaly in judgement.anomalies.iter().filter(|anomaly| anomaly.kind == kind) {
         let proof = in_order(history, anomaly.operations.clone());
-        proof.last().filter(|read| read.is_final())?;
+        // A proof may end with a read that has the write again, after the culprit missed it.
+        let culprit = proof.iter().find(|read| read.id == anomaly.culprit && read.op.is_read());
+        culprit.or(proof.last()).filter(|read| read.is_final())?;
         ids.push(proof.iter().rfind(|write| !write.op.is_read())?.id);
     }
     Some(in_order(history, ids))
