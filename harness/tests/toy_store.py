@@ -136,6 +136,21 @@ def commit(key, value):
     apply(key, value)
 
 
+def listed_keys(prefix: str) -> list[str]:
+    names = [name for name in sorted(values) if name.startswith(prefix)]
+    # hashed-lists: each process lists the keys in an order of its own.
+    if "hashed-lists" in FLAWS:
+        names.sort(key=hash)
+    # unlisted=REGEX: lists omit these keys, although they can be read.
+    names = [name for name in names if not re.fullmatch(FLAWS.get("unlisted", ""), name)]
+    # stale-first-list: the first list of the workload's set lacks its first element.
+    if "stale-first-list" in FLAWS and len(names) > HEALTHY_WRITES:
+        del FLAWS["stale-first-list"]
+        return names[1:]
+    # page=N: a list returns only its first N elements.
+    return names[: int(FLAWS.get("page", len(names)))]
+
+
 def execute(kind, request):
     """Returns the status and the body of a correct answer."""
     key, value = request["key"], request.get("value")
@@ -143,7 +158,7 @@ def execute(kind, request):
     if kind == "read":
         return (404, {}) if held is None else (200, {"value": held})
     if kind == "list":
-        return 200, {"values": [values[name] for name in sorted(values) if name.startswith(key)]}
+        return 200, {"values": [values[name] for name in listed_keys(key)]}
     if kind == "read-list":
         return 200, {"values": held or []}
     if kind == "compare-and-set":
@@ -164,6 +179,9 @@ def serve(kind, request):
     is_write = kind not in READS
     requests[kind] += 1
     is_hit = len(log) > HEALTHY_WRITES and requests[kind] % 3 == 0
+    # no-reads: has no way to read a single key.
+    if "no-reads" in FLAWS and kind == "read":
+        return 501, {"error": "not-implemented"}
     # read-only-after=N: refuses every write once the log has N entries.
     # It still answers a compare-and-set that does not match.
     if kind == "compare-and-set" and values.get(request["key"]) != request.get("expect"):

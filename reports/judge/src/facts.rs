@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consistency_checker::listings::has_cut_lists;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{Header, History, Kind, Micros, Operations};
 use splitbrain_record::{
@@ -109,7 +110,8 @@ impl<'a> Facts<'a> {
             doubtful_exit: None,
             overdue_stop: None,
             groups: Groups::from_events(events),
-            convergence: convergence::measure(events),
+            // Equal replicas may return different pages, and different replicas the same page.
+            convergence: convergence::measure(events).filter(|_| !has_cut_lists(history)),
             settling: None,
             restart_failure: None,
             is_audit_overdue: false,

@@ -56,6 +56,8 @@ pub mod check;
 pub mod final_state;
 #[doc(hidden)]
 pub mod linearizable;
+#[doc(hidden)]
+pub mod listings;
 #[cfg(feature = "recheck")]
 #[doc(hidden)]
 pub mod recheck;

@@ -1,7 +1,10 @@
 //! Runs the checkers on a run's history, and returns a check for each.
 
+use std::borrow::Cow;
+
 use consistency_checker::check::check_run;
 use consistency_checker::check::table::needs_final_reads;
+use consistency_checker::listings::{have_lists_stopped_growing, without_longest_lists};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_record::{Cause, Check, CheckName, Opinion, Outcome, Proof, Recheck};
 
@@ -15,7 +18,13 @@ pub(crate) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
         return Vec::new();
     }
 
-    let mut judgements = check_run(run.history).judgements;
+    // Only the audit can tell a list that lacks elements from a list that was cut short.
+    let may_be_cut = !run.history.has_final_reads()
+        || (run.is_interrupted && have_lists_stopped_growing(run.history));
+    let history =
+        if may_be_cut { without_longest_lists(run.history) } else { Cow::Borrowed(run.history) };
+
+    let mut judgements = check_run(&history).judgements;
     for judgement in judgements.iter_mut().filter(|judgement| needs_final_reads(&judgement.checker))
     {
         let is_divergence = judgement.found.keys().eq([&AnomalyKind::Divergence]);

@@ -16,7 +16,7 @@ use super::{guarded, table, truncated};
 use crate::linearizable;
 use crate::linearizable::staleness::bounded;
 use crate::search::Budget;
-use crate::support::elements;
+use crate::support::{Undecidable, elements};
 use crate::transactions::{Analysis, rw_register, sessions};
 
 /// Checks a complete, non-empty history at the level declared in its header.
@@ -162,7 +162,7 @@ fn judge_set_as_registers(history: &History, level: Level, budget: Budget<'_>) -
 
     let registers = match elements::as_registers(history, |_| true) {
         Ok(registers) => registers,
-        Err(why) => return Judgement::unknown(level.name(), why),
+        Err(why) => return judge_untranslated_set(history, level, &why),
     };
     let judgement = judge(&registers, level, budget);
     let Some(first) = judgement.anomalies.first() else { return judgement };
@@ -181,6 +181,17 @@ fn judge_set_as_registers(history: &History, level: Level, budget: Budget<'_>) -
         }
         _ => judgement,
     }
+}
+
+/// Passes a set that is too large to translate if it is linearizable, which implies every level.
+fn judge_untranslated_set(history: &History, level: Level, why: &Undecidable) -> Judgement {
+    if matches!(why, Undecidable::TooManyElementReads(_)) && !history.header.lacks_real_time {
+        let linearizability = linearizable::check_set(history);
+        if linearizability.verdict == Verdict::Pass {
+            return named_after(level, linearizability);
+        }
+    }
+    Judgement::unknown(level.name(), why)
 }
 
 fn check_linearizability(history: &History, budget: Budget<'_>) -> Judgement {

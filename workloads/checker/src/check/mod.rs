@@ -31,6 +31,7 @@ use splitbrain_history::{History, Kind, OperationId};
 
 use self::table::{Checker, Role, Unsupported};
 use crate::final_state::agreement;
+use crate::listings::{self, CutSets};
 use crate::search::Budget;
 use crate::support::{Undecidable, unjudged};
 use crate::transactions::{self, Analysis, rw_register};
@@ -94,6 +95,10 @@ pub fn check_run(history: &History) -> Assessment {
 /// empty if the checker cannot name the keys.
 pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     history.complete = true;
+    // The missing elements may only be late, or their keys may be gone by now.
+    if listings::has_cut_lists(&history) {
+        return Some(listings::unlisted_keys(&history).into_iter().collect());
+    }
     let failed = failed_final_checks(&history);
 
     let culprits = failed.iter().flat_map(|judgement| judgement.culprits.values().flatten());
@@ -135,13 +140,18 @@ fn declaring(history: &History, level: Option<Level>) -> Cow<'_, History> {
 fn check_operations(history: &History, options: Options<'_>) -> Result<Assessment, Unsupported> {
     let Options { summarize_levels, budget } = options;
     let checkers = table::checkers(&history.header.kind, history.header.consistency)?;
-    let prefix = truncated::as_whole(history);
+    let cut = CutSets::find(history);
+    let masked = cut.masked(history);
+    let prefix = truncated::as_whole(&masked);
 
     let (mut judgements, analysis) = analyze_transactions(history, &checkers, budget);
     for checker in checkers[judgements.len()..].iter().filter(|checker| applies(checker, history)) {
         let check = |history: &History| (checker.check)(history, budget);
-        judgements.push(guarded(checker.name, history, prefix.as_ref(), check));
+        // The final-state checkers handle lists that were cut short themselves.
+        let judged = if checker.role == Role::FinalState { history } else { &*masked };
+        judgements.push(guarded(checker.name, judged, prefix.as_ref(), check));
     }
+    judgements.splice(..0, cut.judge(history));
     judgements.extend(responses::check(history));
     if let Some(why) = &history.header.no_pass_reason {
         judgements.insert(0, Judgement::unknown(CAVEAT, why));

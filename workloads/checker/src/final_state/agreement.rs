@@ -19,6 +19,7 @@ use super::final_reads::{
     FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals, result_for,
 };
 use super::unanswered::UnansweredUpdates;
+use crate::listings::CutSets;
 use crate::support::diverged::agree;
 use crate::support::elements::multiset_difference;
 use crate::support::findings::{Candidate, Findings, Rank};
@@ -97,6 +98,7 @@ fn compare_all(
     let is_imported = history.header.nodes == 0;
     let updates = if is_imported { last_updates(history) } else { BTreeMap::new() };
     let unanswered = UnansweredUpdates::new(history);
+    let cut = CutSets::find(history);
 
     let mut doubt = None;
     for (object, Replicas { reads, .. }) in &finals.keys {
@@ -111,6 +113,15 @@ fn compare_all(
                     object.key
                 ));
             }
+            continue;
+        }
+
+        // Equal replicas may return different pages, but each page is longer than a short list.
+        if let Some(page) = reads.iter().find(|list| cut.covers(list)) {
+            let mut comparable = reads.clone();
+            comparable.retain(|list| !cut.covers(list) || agree(page, list));
+            report_divergences(&comparable, &unanswered, findings);
+            doubt = Some(format!("the lists of {} were cut short", explanation::object_name(page)));
             continue;
         }
 

@@ -17,6 +17,7 @@ use splitbrain_history::level::{EVENTUAL, Level, REGULAR};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Reply, StepReply};
 use splitbrain_history::{History, Kind, Operation};
 
+use crate::listings::is_lookup;
 use crate::support::Undecidable;
 use crate::support::diverged::diverged_replicas;
 use crate::support::time::{begin, end};
@@ -157,7 +158,9 @@ pub(super) fn result_for<'h>(read: &'h Operation, key: &str) -> Option<&'h StepR
 }
 
 fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
-    history.operations.iter().filter(|read| read.is_final() && read.op.is_read())
+    let reads = history.operations.iter().filter(|read| read.is_final() && read.op.is_read());
+    // A lookup reads one element, and not the whole set.
+    reads.filter(|read| !is_lookup(history, read))
 }
 
 /// Returns the node that a local read asked; `None` for any other operation.

@@ -27,6 +27,7 @@ use splitbrain_history::{History, Operation, OperationId};
 use super::final_reads::{FinalReads, ObjectId, result_for};
 use super::tally::Tally;
 use crate::linearizable::{VersionAccess, list, proof_closure};
+use crate::listings::check_with_lookups;
 use crate::support::elements::Prefixes;
 use crate::support::explanation::{self, Times};
 use crate::support::findings::{Candidate, Findings, Rank};
@@ -70,6 +71,9 @@ pub(crate) fn has_unique_values(history: &History) -> bool {
 pub fn check_set(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
+    }
+    if let Some(judgement) = check_with_lookups(history) {
+        return judgement;
     }
 
     let prefixes = Prefixes::from_history(history);

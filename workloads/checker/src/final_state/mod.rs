@@ -12,6 +12,7 @@
 //! |---|---|
 //! | registers, sets and lists with a single write order | [`lost_write`] |
 //! | registers with deletes or conflicts; merged sets and lists | [`crate::final_state::eventual`] |
+//! | sets whose missing elements were read by key | [`crate::listings`] |
 //! | registers in transactions | [`transactional`] |
 //! | accounts | `types/bank/transfers.rs` |
 //! | counters | `types/counter/sums.rs` |

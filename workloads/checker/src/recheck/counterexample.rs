@@ -1,12 +1,13 @@
 //! Extracts the small history that proves an anomaly, so that the brute-force checker can confirm it.
 
-use splitbrain_history::level::{Level, STRONG_SESSION_SERIALIZABLE};
+use splitbrain_history::level::{EVENTUAL, Level, STRONG_SESSION_SERIALIZABLE};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Kind};
 
 use crate::check::table::{self, Checker};
 use crate::check::{level, responses};
 use crate::final_state::eventual;
+use crate::listings;
 use crate::recheck;
 use crate::search::Budget;
 use crate::support::excerpt;
@@ -29,6 +30,11 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     }
     if let Some(level) = history.header.consistency.filter(Level::is_convergent) {
         return Some(level);
+    }
+
+    // A list that was cut short can only violate the weakest level, by what it holds.
+    if judgement.checker == listings::NAME {
+        return Some(EVENTUAL.level());
     }
 
     // A level's checker is named after the level.

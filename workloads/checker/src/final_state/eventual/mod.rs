@@ -31,6 +31,7 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Kind, Operation};
 
 use super::lost_write;
+use crate::listings::{check_with_lookups, is_lookup};
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::{explanation, unjudged};
 
@@ -54,7 +55,9 @@ pub fn check_regular(history: &History) -> Judgement {
 pub fn check_writes(history: &History) -> Judgement {
     match data_type(lost_write::NAME, history) {
         Ok(DataType::Registers) => registers::check_writes(history, Some(conflict_rule(history))),
-        Ok(DataType::Collections) => collections::check_writes(history),
+        Ok(DataType::Collections) => {
+            check_with_lookups(history).unwrap_or_else(|| collections::check_writes(history))
+        }
         Err(unknown) => *unknown,
     }
 }
@@ -113,7 +116,8 @@ fn data_type(name: &str, history: &History) -> Result<DataType, Box<Judgement>> 
     let undecided = |why: String| Box::new(Judgement::unknown(name, why));
 
     let kind = &history.header.kind;
-    if let Some(other) = history.operations.iter().find(|operation| !fits(kind, &operation.op)) {
+    let mut judged = history.operations.iter().filter(|operation| !is_lookup(history, operation));
+    if let Some(other) = judged.find(|operation| !fits(kind, &operation.op)) {
         return Err(undecided(format!("this level is not defined for \"{}\"", other.op)));
     }
     if !matches!(kind, Kind::Set | Kind::Append) {

@@ -25,6 +25,7 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
 use super::NAME;
+use crate::listings::{Lookups, is_lookup};
 use crate::support::diverged::has_diverged;
 use crate::support::elements::Prefixes;
 use crate::support::explanation::{self, Times};
@@ -36,12 +37,14 @@ use crate::support::{Undecidable, unjudged};
 /// operations and the list sizes.
 ///
 /// An add is an [`Op::Write`] to a key under the set's prefix, and each value is added once. A read
-/// is an [`Op::List`] on the prefix. Local lists are ignored.
+/// is an [`Op::List`] on the prefix. Local lists are ignored, and a lookup only shows that a missing
+/// element is not lost.
 pub fn check_set(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let sets = match SetHistory::all(history) {
+    let lookups = Lookups::collect(history);
+    let sets = match SetHistory::all(history, &lookups) {
         Ok(sets) => sets,
         Err(why) => return Judgement::unknown(NAME, why),
     };
@@ -121,6 +124,7 @@ fn first_adds(history: &History) -> FxHashMap<(&Key, Value), &Operation> {
 /// One set's adds and lists.
 struct SetHistory<'h> {
     history: &'h History,
+    lookups: &'h Lookups<'h>,
     elements: Vec<Element>,
     /// The lists, in invocation order.
     lists: Vec<SetRead<'h>>,
@@ -166,7 +170,7 @@ enum SetViolation {
     /// A list holds an element, although it ended before the element's add began.
     FutureRead { add: OperationId, list: OperationId },
     /// An element was present (`known` added or listed it), then absent, and then perhaps present
-    /// `again`.
+    /// `again`, in a list or a lookup.
     Missing {
         add: OperationId,
         known: OperationId,
@@ -186,9 +190,10 @@ enum SetViolation {
 }
 
 impl<'h> SetHistory<'h> {
-    fn new(history: &'h History) -> Self {
+    fn new(history: &'h History, lookups: &'h Lookups<'h>) -> Self {
         SetHistory {
             history,
+            lookups,
             elements: Vec::new(),
             lists: Vec::new(),
             by_value: FxHashMap::default(),
@@ -197,14 +202,15 @@ impl<'h> SetHistory<'h> {
     }
 
     /// Returns one entry for each set that was read, and one for the adds to all other sets.
-    fn all(history: &'h History) -> Result<Vec<Self>, Undecidable> {
+    fn all(history: &'h History, lookups: &'h Lookups<'h>) -> Result<Vec<Self>, Undecidable> {
         let prefixes = Prefixes::from_history(history);
-        let mut sets: Vec<Self> = prefixes.all().iter().map(|_| SetHistory::new(history)).collect();
-        let mut unread = SetHistory::new(history);
+        let mut sets: Vec<Self> =
+            prefixes.all().iter().map(|_| SetHistory::new(history, lookups)).collect();
+        let mut unread = SetHistory::new(history, lookups);
 
         for operation in &history.operations {
             match &operation.op {
-                op if op.is_local() => {}
+                op if op.is_local() || is_lookup(history, operation) => {}
                 Op::List { prefix, .. } => {
                     if let Some(Reply::Listed(values)) = operation.reply() {
                         sets[prefixes.index(prefix)].record_list(operation, values);
@@ -333,14 +339,17 @@ impl<'h> SetHistory<'h> {
         let final_list =
             self.lists.iter().rfind(|list| list.is_final && list.begin >= absent.begin);
 
-        let (kind, culprit, evidence) = match (again, final_list) {
+        let lookup = self.lookups.finding(self.history.operation(add));
+        let found = lookup.filter(|read| begin(read) > absent.begin).map(|read| read.id);
+
+        let (kind, culprit, evidence) = match (again, final_list.filter(|_| found.is_none())) {
             // For a lost element the last final list is the strongest evidence.
             (None, Some(final_list)) => (AnomalyKind::LostWrite, add, final_list.id),
             (Some(_), _) if known != add => (AnomalyKind::Resurrected, absent.id, absent.id),
             _ => (AnomalyKind::StaleRead, absent.id, absent.id),
         };
 
-        let proof = SetViolation::Missing { add, known, absent: evidence, again };
+        let proof = SetViolation::Missing { add, known, absent: evidence, again: again.or(found) };
         self.push(findings, kind, culprit, proof);
     }
 
@@ -447,7 +456,7 @@ impl<'h> SetHistory<'h> {
         groups
     }
 
-    /// Reports a [`SetViolation::Skipped`]. The add `first` is lost if no list contains it and
+    /// Reports a [`SetViolation::Skipped`]. The add `first` is lost if no list or lookup has it and
     /// `list` shows the final state.
     fn report_skipped(
         &self,
@@ -459,7 +468,8 @@ impl<'h> SetHistory<'h> {
     ) {
         let proof = SetViolation::Skipped { first, second, list, again };
         let is_final = self.lists.iter().any(|read| read.id == list && read.is_final);
-        if again.is_none() && is_final {
+        let exists = self.lookups.finding(self.history.operation(first)).is_some();
+        if again.is_none() && is_final && !exists {
             self.push(findings, AnomalyKind::LostWrite, first, proof);
         } else {
             self.push(findings, AnomalyKind::StaleRead, list, proof);
@@ -544,7 +554,7 @@ impl Explainer<'_> {
 
     /// Explains why the list `absent` should have contained the element from `add`. `known` shows
     /// that the element was already there: it is either the add itself, or a list that contains the
-    /// element. `again` is a later list that contains it, if any.
+    /// element. `again` is a later list or lookup that has it, if any.
     fn explain_missing(
         &self,
         add: OperationId,
@@ -574,6 +584,9 @@ impl Explainer<'_> {
         }
         sentence += &format!("; {}, without {value}", self.saw(absent));
         match again {
+            Some(again) if is_lookup(self.history, self.history.operation(again)) => {
+                sentence += &format!("; but {}, so the list is inconsistent.", self.saw(again));
+            }
             Some(again) => sentence += &format!("; but {}, with it.", self.saw(again)),
             None => sentence += ", and no later list has it.",
         }

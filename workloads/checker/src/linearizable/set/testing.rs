@@ -5,6 +5,7 @@ use splitbrain_history::{History, OperationId};
 
 use super::{SetHistory, check_set};
 use crate::linearizable::testing::NoWitness;
+use crate::listings::Lookups;
 use crate::support::Undecidable;
 use crate::support::time::{LogicalTime, NEVER};
 
@@ -18,7 +19,8 @@ pub(crate) fn witness_set(history: &History) -> Result<Vec<OperationId>, NoWitne
     if judgement.verdict == Verdict::Fail {
         return Err(NoWitness::NotLinearizable);
     }
-    Ok(SetHistory::all(history)?.iter().flat_map(SetHistory::witness).collect())
+    let lookups = Lookups::collect(history);
+    Ok(SetHistory::all(history, &lookups)?.iter().flat_map(SetHistory::witness).collect())
 }
 
 /// An operation in a linearization. Sorting by these fields, in order, gives the operation order.

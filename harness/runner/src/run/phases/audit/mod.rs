@@ -1,6 +1,7 @@
 //! The final audit, which examines the healed cluster in the same way for every workload and model.
 //!
 //! 1. Read the final state: [`settle`], [`compare`] the replicas, and send the [`final_reads`].
+//!    If a set's list lacks elements, [`lookups`] reads their keys.
 //! 2. [`rewrite`] some keys, and read them again.
 //! 3. [`restart`] all nodes, and repeat both steps.
 //!
@@ -14,6 +15,7 @@ mod compare;
 mod connections;
 mod final_reads;
 mod followers;
+mod lookups;
 mod other_nodes;
 mod patience;
 mod restart;
@@ -44,6 +46,7 @@ use crate::run::phases::audit::compare::is_late;
 use crate::run::phases::audit::connections::RETRY_PAUSE;
 use crate::run::phases::audit::final_reads::send_final_reads;
 use crate::run::phases::audit::followers::read_at_followers;
+use crate::run::phases::audit::lookups::look_up_unlisted;
 use crate::run::phases::audit::other_nodes::ask_other_nodes;
 use crate::run::phases::audit::other_nodes::forbids_stale_reads;
 use crate::run::phases::audit::patience::{has_failed, note_failure};
@@ -202,6 +205,7 @@ async fn read_final_state(
             && may_read_again(workload.plan);
         send_final_reads(workload, &reads).await?;
         if !may_repeat {
+            look_up_unlisted(workload).await?;
             return ask_other_nodes(workload).await;
         }
         let Some(failing) = with_history(workload, failing_final_state).await? else {

@@ -17,6 +17,7 @@ use std::{fs, thread};
 
 use anyhow::{anyhow, ensure};
 use consistency_checker::check::check_run;
+use consistency_checker::listings::without_longest_lists;
 use parking_lot::{Mutex, MutexGuard};
 use rustix::process::setpriority_process;
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement};
@@ -158,7 +159,7 @@ impl Checker {
         );
 
         let history = read_history(&self.history)?;
-        let judgements = check_run(&history).judgements;
+        let judgements = check_run(&without_longest_lists(&history)).judgements;
         let Some(violation) = first_violation(&judgements, &history) else { return Ok(false) };
         if !self.has_reported {
             self.has_reported = true;
