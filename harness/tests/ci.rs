@@ -250,12 +250,17 @@ fn a_failed_crash_image_replays_from_the_artifact() {
     let screen = program::assert_ends(&mut search, 1, &[]);
 
     let download = unpacked_artifact(workspace.path());
-    fs::remove_dir_all(workspace.path().join("runs")).unwrap();
-    fs::rename(download.path().join("runs"), workspace.path().join("runs")).unwrap();
+    workspace.close().unwrap();
 
     let page = screen.split(' ').find(|word| word.ends_with("finding.md")).unwrap();
     let image = Path::new(page).parent().unwrap().display();
-    program::ends(workspace.path(), &format!("replay {image}"), 1, &["`.settings` is empty"]);
+    let replay = format!("replay {image}");
+    program::ends(download.path(), &replay, 1, &["`.settings` is empty", "made elsewhere"]);
+
+    // The check must have failed because of the image.
+    fs::write(download.path().join(format!("{image}/image/nodes/n1/data/.settings")), "new")
+        .unwrap();
+    program::ends(download.path(), &replay, 0, &[]);
 }
 
 #[test]

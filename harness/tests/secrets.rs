@@ -137,6 +137,10 @@ fn after_a_failure() {
     let artifact = clean_artifact(&directory);
     assert!(directory.path().join("runs/latest/only/nodes/n1/data/users").exists());
 
+    // The replay is on another machine, whose checkout is somewhere else.
+    for script in ["leak.py", "toy_store.py"] {
+        fs::rename(directory.path().join(script), artifact.path().join(script)).unwrap();
+    }
     let mut replay = splitbrain(artifact.path(), &["replay", "runs/latest/only", "--out=again"]);
     assert_ends(&mut replay, ENVIRONMENT, &["was not saved", "SPLITBRAIN_SECRET_DSN"]);
 

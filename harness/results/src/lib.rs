@@ -22,6 +22,7 @@ pub mod logs;
 mod origin;
 pub mod plan;
 pub mod private;
+mod relocation;
 pub mod secret;
 pub mod space;
 pub mod sparse;

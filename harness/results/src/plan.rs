@@ -6,8 +6,8 @@ use splitbrain_config::usage::usage;
 use splitbrain_record::migrate;
 
 use super::directory::{self, RunDirectory};
-use super::input;
 use super::secret::{self, literal};
+use super::{input, relocation};
 
 /// Returns a suite's text for saving, with a variable in place of each password that it spells out.
 pub fn to_text(suite: &impl Serialize, header: &[String]) -> String {
@@ -38,7 +38,10 @@ pub fn with_passwords(file: &str, yaml: &str) -> anyhow::Result<String> {
 impl RunDirectory {
     /// Saves the plan. All of its secrets are masked from now on.
     pub fn write_plan(&self, suite: &impl Serialize, header: &[String]) -> anyhow::Result<()> {
-        let text = to_text(suite, header);
+        let mut header = header.to_vec();
+        header.extend(std::env::current_dir().map(|here| relocation::header_line(&here)));
+
+        let text = to_text(suite, &header);
         secret::read_all(&text);
         directory::write(&self.plan(), text)
     }
@@ -49,18 +52,28 @@ pub struct SavedPlan {
     /// The plan, as a suite. If it needed no change, it has kept its text, so that an error points at
     /// the right line.
     pub yaml: String,
-    /// A sentence for each requirement that the plan has lost.
+    /// A sentence for each requirement that the plan has lost, and one if its files have moved.
     pub notes: Vec<String>,
 }
 
 impl SavedPlan {
     /// Reads a run's plan. Fails if it needs a feature that has been removed.
     pub fn read(run: &RunDirectory) -> anyhow::Result<SavedPlan> {
-        let (yaml, saved) = read_json(run)?;
+        let original = read_text(run)?;
+        let here = std::env::current_dir().ok();
+        let moved = here.and_then(|here| relocation::relocated(&original, &here));
+        let has_moved = moved.is_some();
+        let yaml = moved.unwrap_or(original);
+
+        let saved = parse(run, &yaml)?;
         let mut plan = saved.clone();
-        let notes = migrate::plan(&mut plan).map_err(|removed| {
+        let mut notes = migrate::plan(&mut plan).map_err(|removed| {
             usage(format!("cannot replay {}: {removed}", run.plan().display()))
         })?;
+        if has_moved {
+            notes
+                .push("the plan was made elsewhere, so it uses the files in this directory".into());
+        }
 
         let yaml = if plan == saved { yaml } else { splitbrain_config::write(&plan, &[]) };
         Ok(SavedPlan { yaml, notes })
@@ -84,13 +97,15 @@ pub fn with_current_keys(file: &str, yaml: String) -> String {
 
 /// If a run's plan has a requirement that this build can't check, says so.
 pub fn lost_requirement(run: &RunDirectory) -> Option<String> {
-    migrate::remove_requirements(&mut read_json(run).ok()?.1).pop()
+    migrate::remove_requirements(&mut parse(run, &read_text(run).ok()?).ok()?).pop()
 }
 
-fn read_json(run: &RunDirectory) -> anyhow::Result<(String, Json)> {
-    let file = run.plan().display().to_string();
-    let yaml =
-        input::read_to_string(&run.plan()).map_err(|error| usage(format!("{file}: {error}")))?;
-    let (json, _) = splitbrain_config::parse(&file, &yaml)?;
-    Ok((yaml, json))
+fn read_text(run: &RunDirectory) -> anyhow::Result<String> {
+    let file = run.plan();
+    input::read_to_string(&file).map_err(|error| usage(format!("{}: {error}", file.display())))
+}
+
+fn parse(run: &RunDirectory, yaml: &str) -> anyhow::Result<Json> {
+    let (json, _) = splitbrain_config::parse(&run.plan().display().to_string(), yaml)?;
+    Ok(json)
 }

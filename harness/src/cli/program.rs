@@ -9,12 +9,14 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
 use splitbrain_config::usage::usage;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::write;
 
-const SUITE: &str =
-    "suite: program\ntests: [{ name: program, duration: 10s, workload: { commands: {} } }]\n";
+/// The variable with the commands' working directory. It is in the plan, and not in the scripts, so
+/// that a replay on another machine can change it.
+const DIRECTORY: &str = "SPLITBRAIN_PROJECT";
 
 /// The file that collects the writer's output.
 const OUTPUT: &str = r#""$SPLITBRAIN_SCRATCH/output""#;
@@ -67,26 +69,29 @@ impl ProgramArgs {
             ("eventually_check", check, "<"),
         ] {
             let path = directory.join(name);
-            write(&path, script(command, redirection, &here)?)?;
+            write(&path, script(command, redirection)?)?;
             fs::set_permissions(path, Permissions::from_mode(0o755))?;
         }
 
         let suite = directory.join("suite.yaml");
-        write(&suite, SUITE)?;
+        let workload = json!({ "commands": { "env": { DIRECTORY: here.to_string_lossy() } } });
+        let test = json!({ "name": "program", "duration": "10s", "workload": workload });
+        write(
+            &suite,
+            splitbrain_config::write(&json!({ "suite": "program", "tests": [test] }), &[]),
+        )?;
         Ok(Some(suite))
     }
 }
 
-/// Returns a script that runs `command` in `directory`. We replace `{data}` before the shell parses
+/// Returns a script that runs `command` in [`DIRECTORY`]. We replace `{data}` before the shell parses
 /// the command, so that it works inside any quotes.
-fn script(command: &str, redirection: &str, directory: &Path) -> anyhow::Result<String> {
+fn script(command: &str, redirection: &str) -> anyhow::Result<String> {
     let pieces: Vec<_> = command.split("{data}").map(shlex::try_quote).collect::<Result<_, _>>()?;
     let command = pieces.join(r#""$SPLITBRAIN_DATA""#);
-    let directory = directory.to_string_lossy();
-    let directory = shlex::try_quote(&directory)?;
 
     // Background processes inherit descriptor 9, so the substitution waits for them too.
     Ok(format!(
-        "#!/bin/sh\ncd {directory} || exit\n{{ _=$(sh -c {command} 9>&1 >&8 {redirection}{OUTPUT}); }} 8>&1\n"
+        "#!/bin/sh\ncd \"${DIRECTORY}\" || exit\n{{ _=$(sh -c {command} 9>&1 >&8 {redirection}{OUTPUT}); }} 8>&1\n"
     ))
 }
