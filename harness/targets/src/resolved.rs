@@ -591,10 +591,13 @@ impl Target {
         limit: Duration,
     ) -> Box<dyn Client> {
         let client = self.plain_client(topology, address, routes, limit);
-        match self.key_prefix(topology) {
-            Some(prefix) => Box::new(PrefixedClient { prefix, client }),
-            None => client,
+        let prefixes_keys = self.key_prefix(topology).is_some();
+        if !prefixes_keys && self.description.has_own_processes() {
+            return client;
         }
+
+        let prefix = KeyPrefix::for_cluster(&topology.token);
+        Box::new(PrefixedClient { prefix, prefixes_keys, client })
     }
 
     /// Returns the prefix that this run's keys have in the store, if any.

@@ -68,11 +68,21 @@ impl KeyPrefix {
             | Op::WriteGuarded { resource: key, .. }
             | Op::ReadGuarded { resource: key, .. } => *key = self.prepend_to(key),
             Op::Transaction(transaction) => self.add_to_transaction(transaction),
-            Op::Once { request, op } => {
-                request.0 = self.add_to_idempotency_key(request.0);
-                self.add_to(op);
-            }
+            Op::Once { op, .. } => self.add_to(op),
         }
+    }
+
+    /// Returns an operation as the store gets it. Emptying a store need not make it forget
+    /// idempotency keys, so they are unique to this run even without `prefixes_keys`.
+    fn apply(self, op: &Op, prefixes_keys: bool) -> Op {
+        let mut op = op.clone();
+        if let Op::Once { request, .. } = &mut op {
+            request.0 = self.add_to_idempotency_key(request.0);
+        }
+        if prefixes_keys {
+            self.add_to(&mut op);
+        }
+        op
     }
 
     fn add_to_transaction(self, transaction: &mut Transaction) {
@@ -95,14 +105,14 @@ impl KeyPrefix {
 /// A client that adds the prefix to the keys it sends, and strips it from the keys it receives.
 pub(crate) struct PrefixedClient {
     pub prefix: KeyPrefix,
+    /// If `false`, only idempotency keys change.
+    pub prefixes_keys: bool,
     pub client: Box<dyn Client>,
 }
 
 impl PrefixedClient {
     fn sent(&self, op: &Op) -> Op {
-        let mut op = op.clone();
-        self.prefix.add_to(&mut op);
-        op
+        self.prefix.apply(op, self.prefixes_keys)
     }
 
     fn received(&self, mut outcome: Outcome) -> Outcome {
@@ -162,9 +172,20 @@ impl Client for PrefixedClient {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::operation::Value;
+    use splitbrain_history::operation::{RequestKey, Value};
 
     use super::*;
+
+    #[test]
+    fn two_runs_share_no_idempotency_key_even_if_they_share_their_other_keys() {
+        let append = Box::new(Op::Append { key: Key::new("l0"), value: Value(1) });
+        let once = Op::Once { request: RequestKey(1), op: append };
+
+        let [one, another] =
+            ["one", "another"].map(|run| KeyPrefix::for_cluster(run).apply(&once, false));
+        assert_eq!(one.key(), another.key());
+        assert_ne!(one, another);
+    }
 
     #[test]
     fn every_key_of_a_transaction_gets_the_prefix_of_its_run() {
