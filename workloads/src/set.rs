@@ -42,7 +42,8 @@ pub struct SetSpec {
     #[serde(skip_serializing_if = "is_zero")]
     pub removes: u8,
     /// Whether each element is read individually; `false` by default. This is automatic if the
-    /// target has no `list`, and with `disk-flip`, because a list does not show a damaged key.
+    /// target has no `list`, with a `value-size` of 1000 or more, and with `disk-flip`, because a list
+    /// does not show a damaged key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
 }

@@ -52,7 +52,7 @@ use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Expect, KnownBug, RequiredEvidence, Symptom};
 use splitbrain_targets::description::Description;
-use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, like};
+use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, VALUE_SIZE, like};
 use splitbrain_targets::{KnownTargets, embedded};
 use splitbrain_workloads::WorkloadSpec;
 
@@ -341,11 +341,16 @@ impl Run {
         kinds: &KnownTargets,
     ) -> Option<Vec<Capability>> {
         let kind = target.kind_in(kinds)?;
-        let description = kind.with(&target.with_defaults(kinds).all_settings());
+        let settings = target.with_defaults(kinds).all_settings();
+        let description = kind.with(&settings);
         let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
 
         // A list only returns values, so it wouldn't reveal that a value moved to another key.
-        if self.possible_faults().any(|spec| spec.fault.needs().alters_keys) {
+        let alters_keys = self.possible_faults().any(|spec| spec.fault.needs().alters_keys);
+        // A list of large values soon exceeds what a store returns in one response.
+        let value_size = settings.get(VALUE_SIZE).and_then(|size| size.parse::<u64>().ok());
+        let has_large_values = value_size.is_some_and(|bytes| bytes >= 1_000);
+        if alters_keys || has_large_values {
             capabilities.retain(|capability| *capability != Capability::AtomicList);
         }
         Some(capabilities)
