@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use indoc::indoc;
+
 use crate::program;
 
 const SUITE: &str = "suite: s\ntarget: store\n";
@@ -12,9 +14,11 @@ const TARGET: &str = "run: kv {client}\ndriver: kv-driver\n";
 /// Runs the program with 1 GB of memory, and asserts that it refuses `file` with this message.
 #[track_caller]
 fn assert_refused(directory: &Path, file: &str, expected: &str) {
-    let mut shell = Command::new("sh");
-    shell.args(["-c", "ulimit -v 1048576; exec \"$@\"", "sh", program::PATH, "validate", file]);
-    program::assert_ends(shell.current_dir(directory), 2, &[expected]);
+    for command in ["validate", "run"] {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "ulimit -v 1048576; exec \"$@\"", "sh", program::PATH, command, file]);
+        program::assert_ends(shell.current_dir(directory), 2, &[expected]);
+    }
 }
 
 /// Joins `count` copies of a text, each with its own number in place of `#`.
@@ -88,8 +92,12 @@ fn the_files_that_a_target_names_count_toward_its_limits() {
 #[test]
 fn a_run_that_includes_a_large_file_can_be_replayed() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: s\ntarget: { like: store, nodes: 1, include: [seed.sql] }\n\
-                 tests: [{ name: a, workload: register, duration: 1s, rate: 100 }]";
+    // The password makes us rewrite the plan whenever we read it.
+    let suite = indoc! {"
+        suite: s
+        target: { like: store, nodes: 1, include: [seed.sql], env: { DB: 'pg://me:hunter22@db' } }
+        tests: [{ name: a, workload: register, duration: 1s, rate: 100 }]
+    "};
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
     let seed = "INSERT INTO pairs VALUES (1, 2);\n".repeat(40_000);
     fs::write(directory.path().join("seed.sql"), seed).unwrap();
@@ -98,7 +106,9 @@ fn a_run_that_includes_a_large_file_can_be_replayed() {
 
     let plan = directory.path().join("runs/latest/a/plan.yaml");
     assert!(plan.metadata().unwrap().len() > 1 << 20);
-    program::ends(directory.path(), "replay runs/latest/a -q", 0, &[]);
+    let mut replay = program::command();
+    replay.current_dir(directory.path()).args(["replay", "runs/latest/a", "-q"]);
+    program::assert_ends(replay.env("SPLITBRAIN_SECRET_DB", "hunter22"), 0, &[]);
 }
 
 /// Checks a history that adds this many elements to a set, and then reads them all.

@@ -32,7 +32,14 @@ pub fn with_passwords(file: &str, yaml: &str) -> anyhow::Result<String> {
 
     let (mut json, _) = splitbrain_config::parse::<Json>(file, yaml)?;
     literal::put_back(&mut json)?;
-    Ok(splitbrain_config::write(&json, &[]))
+    Ok(rewritten(yaml, &json))
+}
+
+/// Writes a plan that we have changed. It keeps the first line of its `original` text, by which the
+/// reader knows to allow it a plan's size.
+fn rewritten(original: &str, plan: &Json) -> String {
+    let header = original.lines().next().and_then(|line| line.strip_prefix("# "));
+    splitbrain_config::write(plan, header.map(String::from).as_slice())
 }
 
 impl RunDirectory {
@@ -75,7 +82,7 @@ impl SavedPlan {
                 .push("the plan was made elsewhere, so it uses the files in this directory".into());
         }
 
-        let yaml = if plan == saved { yaml } else { splitbrain_config::write(&plan, &[]) };
+        let yaml = if plan == saved { yaml } else { rewritten(&yaml, &plan) };
         Ok(SavedPlan { yaml, notes })
     }
 }
@@ -90,7 +97,7 @@ pub fn with_current_keys(file: &str, yaml: String) -> String {
 
     let mut plan = saved.clone();
     match migrate::plan(&mut plan) {
-        Ok(notes) if notes.is_empty() && plan != saved => splitbrain_config::write(&plan, &[]),
+        Ok(notes) if notes.is_empty() && plan != saved => rewritten(&yaml, &plan),
         _ => yaml,
     }
 }

@@ -126,8 +126,12 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         return database::main(&args.database, &args.suite, args.seed, &args.output, verbose);
     }
 
+    // An invalid suite is refused before we start any process or thread for it.
+    let kinds = splitbrain_targets::kinds()?;
+    let loaded = load(args, &kinds)?;
+
     let workers = jobs(args).unwrap_or_else(Parallelism::workers_max);
-    with_pool(workers, &|pool| run_suites(args, verbose, pool))
+    with_pool(workers, &|pool| run_suites(args, verbose, &loaded, pool, &kinds))
 }
 
 /// Returns how many tests run side by side, or `None` for as many as the machine has room for.
@@ -137,12 +141,17 @@ fn jobs(args: &Args) -> Option<u32> {
 }
 
 /// Runs the suites one after another, and returns the exit code for the worst result.
-fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
+fn run_suites(
+    args: &Args,
+    verbose: bool,
+    loaded: &[HashedSuite],
+    pool: &Pool,
+    kinds: &KnownTargets,
+) -> CommandResult {
     // Report errors in all suites before the first cluster starts.
-    let kinds = splitbrain_targets::kinds()?;
     let mut suites = Vec::new();
-    for loaded in load(args, &kinds)? {
-        suites.push(prepare(args, loaded, pool, &kinds)?);
+    for suite in loaded {
+        suites.push(prepare(args, suite.clone(), pool, kinds)?);
     }
 
     suggest_pruning(&args.output);
@@ -152,7 +161,7 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
         if pool.signals.is_interrupted() {
             break;
         }
-        match run_suite(args, verbose, suite, pool, &kinds) {
+        match run_suite(args, verbose, suite, pool, kinds) {
             Ok(result) => results.push(result),
             Err(error) if error.is::<Aborted>() => break,
             // An error in one suite must not hide a violation in another.

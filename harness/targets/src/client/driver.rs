@@ -24,6 +24,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
+use splitbrain_config::Invisible;
 use splitbrain_history::operation::{NodeId, Op, Outcome, Reason};
 use splitbrain_record::Exchange;
 use splitbrain_results::secret;
@@ -37,6 +38,7 @@ use super::protocol::{Request, decode_answer, encode_operation};
 use super::transcript::{Transcript, abridged};
 use crate::description::{Response, pointer};
 use crate::program::find_program;
+use crate::template::Exact;
 use crate::{Child, Client, Launcher, RequestError, Topology};
 
 /// Extra time after a request's timeout, so that the driver can still report `unknown`.
@@ -177,7 +179,9 @@ impl Driver {
 
         let answer: Json = serde_json::from_str(line).unwrap_or_default();
         let Some(id) = answer["id"].as_u64() else {
-            self.blame(format!("it wrote a line that is not a response: {}", excerpt(line)));
+            let cause = Invisible::first_in(line).map(|found| format!(", and has {found}"));
+            let cause = cause.unwrap_or_default();
+            self.blame(format!("it wrote a line that is not a response{cause}: {}", excerpt(line)));
             return;
         };
 
@@ -258,6 +262,7 @@ impl Driver {
         let url = self.url_of(address);
         let timeout_ms = limit.as_millis() as u64;
         let request = json!(Request { id, node: address, url, timeout_ms, nodes, operation });
+        let request = serde_json::to_string(&Exact(&request)).expect("plain data");
 
         let (caller, answer) = oneshot::channel();
         self.waiting.lock().insert(id, caller);

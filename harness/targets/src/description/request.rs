@@ -206,7 +206,7 @@ impl ResponseCheck {
                 let found = answer.find(pointer);
                 match wanted.as_str() {
                     Some("*") => !template::plain(&found).is_empty(),
-                    _ => template::plain(&found) == template::plain(wanted),
+                    _ => template::is_same(&found, wanted),
                 }
             }
         })
@@ -333,7 +333,7 @@ impl Request {
         Some(match &self.body {
             None => request,
             Some(Json::String(text)) => request.body(template::text(text, values)),
-            Some(json) => request.json(&template::json(json, values)),
+            Some(json) => request.json(&template::Exact(&template::json(json, values))),
         })
     }
 }
