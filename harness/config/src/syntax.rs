@@ -44,6 +44,7 @@ pub(super) fn explain(text: &str, error: &ScanError) -> Box<LocatedProblem> {
     let context = Context { lines: text.lines().collect(), at };
 
     let causes = [
+        Context::code_fence,
         Context::foreign_comment,
         Context::tab,
         Context::missing_quotes,
@@ -157,6 +158,12 @@ impl<'t> Context<'t> {
             }
         }
         open.pop()
+    }
+
+    /// Finds a Markdown code fence that was copied along with the YAML.
+    fn code_fence(&self) -> Option<LocatedProblem> {
+        let is_fence = self.after(self.at).starts_with("```");
+        is_fence.then(|| self.error(self.at, "this line is a Markdown code fence", "delete it"))
     }
 
     /// Finds a comment in another language's syntax, such as `//`.

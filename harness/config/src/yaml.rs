@@ -378,6 +378,7 @@ mod tests {
             ("- ".repeat(10_000), "128 levels deep"),
             ("- a\n".repeat(10_001), "more than 10,000 entries"),
             ("#".repeat(Limits::FILE.bytes + 1), "larger than 1 MiB"),
+            ("```yaml\na: b\n```\n".to_string(), "code fence"),
             ("a: !x b".to_string(), "`!x` as a tag"),
             ("a: { <<: 1 }".to_string(), "only maps"),
         ] {
