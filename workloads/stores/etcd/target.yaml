@@ -132,10 +132,10 @@ http:
     compacted: /result/compact_revision
 consistency: { linearizable: false, local: true }
 ok: { /header: "*" }
-# etcd returns both errors before it changes anything.
+# etcd returns both errors before it changes anything. Since 3.6, an error has no field `error`.
 fails:
-  - { /error: "etcdserver: too many requests" }
-  - { /error: "etcdserver: requested lease not found" }
+  - { /message: "etcdserver: too many requests" }
+  - { /message: "etcdserver: requested lease not found" }
 
 # "Maintenance" in the manual.
 tasks:

@@ -8,6 +8,7 @@
 
 mod administration;
 mod connection;
+mod galera;
 
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
@@ -19,12 +20,14 @@ use splitbrain_drivers::{
     Consistency, OpError, Operation, Step, Store, Transaction, integer, result, serve, url, usage,
 };
 
+const UNKNOWN_COMMAND: u16 = 1047;
 const DUPLICATE_KEY: u16 = 1062;
 const NO_SUCH_TABLE: u16 = 1146;
+const LOCK_DEADLOCK: u16 = 1213;
 
 /// Errors that the server returns before any change, or after a rollback: too many connections,
-/// record changed, deadlock, and database or table access denied.
-const DEFINITE_ERRORS: [u16; 7] = [1040, 1020, 1213, 1044, 1142, DUPLICATE_KEY, NO_SUCH_TABLE];
+/// record changed, and database or table access denied.
+const DEFINITE_ERRORS: [u16; 6] = [1040, 1020, 1044, 1142, DUPLICATE_KEY, NO_SUCH_TABLE];
 
 /// The errors that a read-only server returns: statement prevented by a server option, read-only
 /// transaction, and read-only mode.
@@ -88,18 +91,47 @@ struct Driver {
     deadline_clock: Option<&'static str>,
 }
 
+struct Connection {
+    server: Conn,
+    /// Whether the server was not ready for a statement. It may then have refused a rollback too,
+    /// and the next operation would commit the open transaction.
+    was_refused: bool,
+}
+
 impl Store for Driver {
-    type Connection = Conn;
+    type Connection = Connection;
 
     fn url(&self, address: &str) -> String {
         format!("mysql://splitbrain@{address}/splitbrain?ssl-mode=DISABLED")
     }
 
-    async fn connect(&self, url: &str) -> Result<Conn, OpError> {
-        connection::connect(url).await
+    async fn connect(&self, url: &str) -> Result<Connection, OpError> {
+        Ok(Connection { server: connection::connect(url).await?, was_refused: false })
     }
 
-    async fn execute(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
+    fn is_usable(&self, connection: &Connection) -> bool {
+        !connection.was_refused
+    }
+
+    async fn execute(
+        &self,
+        connection: &mut Connection,
+        operation: Operation,
+    ) -> Result<Json, OpError> {
+        let outcome = self.dispatch(&mut connection.server, operation).await;
+        match &outcome {
+            Err(OpError::Failed(why)) if why == galera::NOT_READY => connection.was_refused = true,
+            Err(OpError::Failed(why)) if why == galera::DEADLOCK => {
+                galera::confirm_rollback(&mut connection.server).await?;
+            }
+            _ => {}
+        }
+        outcome
+    }
+}
+
+impl Driver {
+    async fn dispatch(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
         if operation.is_final() && self.server == Server::MariaDb {
             // Makes a Galera node catch up before it reads. A server without Galera may not have this
             // variable, so an error is ignored.
@@ -147,9 +179,7 @@ impl Store for Driver {
             other => self.administer(server, other).await?,
         })
     }
-}
 
-impl Driver {
     /// Fills in a statement's placeholders.
     fn sql(&self, statement: &str) -> String {
         let prefix = self.name.as_ref().map_or(String::new(), |name| format!("{name}_"));
@@ -185,6 +215,8 @@ impl Driver {
             Ok(_) => txn.commit().await.map_err(classify)?,
             // An unknown outcome closes the connection, which also ends the transaction.
             Err(OpError::Unknown(_)) => {}
+            // The server would refuse a rollback too, so `execute` gives up the connection.
+            Err(OpError::Failed(ref why)) if why == galera::NOT_READY => {}
             // Most errors only undo the failing statement, and keep the locks.
             Err(_) => txn.rollback().await?,
         }
@@ -387,6 +419,12 @@ fn list(items: Option<String>) -> Result<Json, OpError> {
 fn classify(error: Error) -> OpError {
     match &error {
         Error::Server(refusal) if READ_ONLY_ERRORS.contains(&refusal.code) => OpError::Standby,
+        Error::Server(refusal) if refusal.code == UNKNOWN_COMMAND => {
+            OpError::Failed(galera::NOT_READY.to_string())
+        }
+        Error::Server(refusal) if refusal.code == LOCK_DEADLOCK => {
+            OpError::Failed(galera::DEADLOCK.to_string())
+        }
         Error::Server(refusal) if DEFINITE_ERRORS.contains(&refusal.code) => {
             OpError::Failed(refusal.message.clone())
         }

@@ -4,17 +4,25 @@
 //! `--reads leader`, only the bucket's leader does. Final reads always go to the leader, because a
 //! lagging replica would report keys as absent.
 
+use std::error::Error;
+use std::iter::successors;
+
 use async_nats::ConnectOptions;
-use async_nats::jetstream::kv::{Operation as Change, Store as Bucket, UpdateErrorKind};
+use async_nats::jetstream::kv::{Operation as Change, Store as Bucket, UpdateError};
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, LastRawMessageErrorKind};
-use async_nats::jetstream::{self, Context};
+use async_nats::jetstream::{self, Context, ErrorCode};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{OpError, Operation, Store, integer, padded, serve, usage};
 
 const USAGE: &str = "splitbrain-nats [--reads any|leader] [--value-size BYTES]";
 
 const BUCKET: &str = "splitbrain";
+
+/// The errors with which a server refuses an update: the key has another revision, or another
+/// update to the key is still in flight. The client library only recognizes the first.
+const CONFLICTS: [ErrorCode; 2] =
+    [ErrorCode::STREAM_WRONG_LAST_SEQUENCE, ErrorCode::STREAM_WRONG_LAST_SEQUENCE_CONSTANT];
 
 struct Nats {
     /// Whether any replica may serve reads.
@@ -109,13 +117,19 @@ async fn compare_and_set(
 
     match bucket.update(key, value.into(), revision).await {
         Ok(_) => Ok(json!({ "done": true })),
-        Err(error) if error.kind() == UpdateErrorKind::WrongLastRevision => {
-            // We only know that the revision changed, not the value, so report an abort rather than
+        Err(error) if is_conflict(&error) => {
+            // We only know that another update came first, not its value, so report an abort rather than
             // a mismatch.
             Err(OpError::Failed("conflict".to_string()))
         }
         Err(error) => Err(error.into()),
     }
+}
+
+fn is_conflict(error: &UpdateError) -> bool {
+    let mut causes = successors(error.source(), |&cause| cause.source());
+    let refusal = causes.find_map(|cause| cause.downcast_ref::<jetstream::Error>());
+    refusal.is_some_and(|refusal| CONFLICTS.contains(&refusal.error_code()))
 }
 
 /// Asks the bucket's leader to hand over to `server`. Before version 2.11, the leader chooses its own successor.

@@ -7,6 +7,8 @@
 
 mod administration;
 mod libpq;
+#[cfg(test)]
+mod tests;
 
 use std::future::poll_fn;
 use std::mem::take;
@@ -17,10 +19,12 @@ use splitbrain_drivers::{
     Consistency, OpError, Operation, Step, Store, Transaction, result, serve, url, usage,
 };
 use tokio::task::JoinSet;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::tls::TlsStream;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{AsyncMessage, Client, GenericClient, IsolationLevel, Row, Socket};
+use tokio_postgres::{
+    AsyncMessage, Client, GenericClient, IsolationLevel, Row, SimpleQueryMessage, Socket,
+};
 
 /// Errors that PostgreSQL returns before any change, or after a rollback.
 const DEFINITE_ERRORS: [SqlState; 10] = [
@@ -98,7 +102,7 @@ impl Connection {
         task.spawn(async move {
             while let Some(Ok(message)) = poll_fn(|context| messages.poll_message(context)).await {
                 if let AsyncMessage::Notice(notice) = message
-                    && notice.severity() == "WARNING"
+                    && notice.parsed_severity() == Some(Severity::Warning)
                 {
                     sink.lock()
                         .expect("no holder of this lock panics")
@@ -107,6 +111,18 @@ impl Connection {
             }
         });
         Connection { client, warnings, _task: task }
+    }
+
+    /// Makes the server send warnings, which are the only sign of an unreplicated commit. We leave
+    /// a setting alone if it allows them, because a pooler may lend our session to other clients.
+    async fn enable_warnings(&self) -> Result<(), tokio_postgres::Error> {
+        let shown = self.client.simple_query("SHOW client_min_messages").await?;
+        let hides_warnings = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if row.get(0) == Some("error"));
+
+        if shown.iter().any(hides_warnings) {
+            self.client.batch_execute("SET client_min_messages = warning").await?;
+        }
+        Ok(())
     }
 
     /// Clears the server's warnings, and returns the last one.
@@ -124,6 +140,8 @@ impl Store for Postgres {
 
     async fn connect(&self, url: &str) -> Result<Connection, OpError> {
         let connection = libpq::connect(url).await?;
+        connection.enable_warnings().await.map_err(url::failed)?;
+
         // Discard login warnings (e.g. about a collation), so that we don't blame them on the first
         // operation. They have arrived, because `connect` ends with a query.
         connection.take_warning();

@@ -256,10 +256,17 @@ impl Redis {
     }
 
     async fn await_replicas(&self, redis: &mut MultiplexedConnection) -> Result<(), OpError> {
-        if self.wait > 0 {
-            // WAIT blocks until the operation times out. Any error is an unknown outcome, because
-            // the master already has the write.
-            let () = cmd("WAIT").arg(self.wait).arg(0).query_async(redis).await?;
+        if self.wait == 0 {
+            return Ok(());
+        }
+
+        // WAIT blocks until the operation times out. Any error is an unknown outcome, because the
+        // master already has the write.
+        let replicas: u32 = cmd("WAIT").arg(self.wait).arg(0).query_async(redis).await?;
+        // CLIENT UNBLOCK makes WAIT return early, without an error.
+        if replicas < self.wait {
+            let why = format!("only {replicas} of {} replicas acknowledged the write", self.wait);
+            return Err(OpError::Unknown(why));
         }
         Ok(())
     }
