@@ -9,6 +9,8 @@ cd "$DIR" || exit
 # The packages may have been unpacked anywhere.
 base=$(dirname "$(command -v mariadbd)")/..
 provider=--wsrep-provider=$base/lib/galera/libgalera_smm.so
+# A server refuses to start if the list has only its own address. An empty list means that it is alone.
+case $MEMBERS in *,*) ;; *) MEMBERS= ;; esac
 address=--wsrep-cluster-address=gcomm://$MEMBERS
 if [ -e data/grastate.dat ]; then
     # After a crash, only InnoDB knows the last committed position.
