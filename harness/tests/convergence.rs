@@ -173,7 +173,7 @@ fn init_sees_that_all_nodes_lead() {
         program::assert_ends(program::command().current_dir(directory.path()).args(args), 0, &[]);
     };
     let run = format!("{COMMAND} 0.2 none");
-    let requests = ["--read", "GET /kv/{key}", "--write", r#"PUT /kv/{key} "{value}""#];
+    let requests = ["--read", "GET /kv/{key}", "--write", "PUT /kv/{key} {value}"];
     splitbrain(&[&["init", "--run", &run, "--status", "GET /status"], &requests[..]].concat());
     splitbrain(&["validate", "suite.yaml"]);
     let suite = fs::read_to_string(directory.path().join("suite.yaml")).unwrap();

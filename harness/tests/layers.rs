@@ -12,7 +12,7 @@ use crate::architecture::sources;
 const LAYERS: [(&str, &[&str]); 3] = [
     (
         "harness/runner",
-        &["probe", "batch", "pool", "run", "images inputs", "evaluate panics suite"],
+        &["probe", "batch", "pool", "run", "exchanges", "images inputs", "evaluate panics suite"],
     ),
     (
         "workloads/checker",
@@ -20,6 +20,7 @@ const LAYERS: [(&str, &[&str]); 3] = [
             "api recheck",
             "check",
             "types",
+            "listings",
             "final_state transactions",
             "linearizable",
             "search",

@@ -4,7 +4,7 @@ use std::fs;
 
 use indoc::indoc;
 
-use crate::broken_stores::{ENVIRONMENT, PASS, Toy};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy};
 use crate::compose::Engine;
 use crate::own_workload::{BARE_TARGET, Project};
 
@@ -24,7 +24,17 @@ fn a_template_that_passes_in_antithesis_passes_here() {
         ("eventually_a", drain),
     ]);
 
-    project.run(BARE_TARGET, "workload: commands", PASS, &["never ran"]);
+    project.run(BARE_TARGET, "workload: commands", PASS, &["3 tests passed"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_test_does_not_pass_without_each_of_its_final_commands() {
+    for (first, second) in [("true", "false"), ("false", "true")] {
+        let driver = ("parallel_driver_a", "ask; sleep 0.05");
+        let project = Project::new(&[driver, ("eventually_a", first), ("eventually_b", second)]);
+        project.run(BARE_TARGET, "workload: commands", FAIL, &[]);
+    }
 }
 
 #[test]

@@ -33,6 +33,10 @@ pub struct CommandsSpec {
     /// How long a command may run before or after the load; 60s by default. Without this key, `run`
     /// may take longer, provided that it keeps using the store.
     pub timeout: Option<String>,
+    /// The file name of the one `finally_` or `eventually_` command to run. By default, a test gets a run
+    /// for each.
+    #[serde(rename = "final")]
+    pub final_command: Option<String>,
 }
 
 impl Default for CommandsSpec {
@@ -43,6 +47,7 @@ impl Default for CommandsSpec {
             env: BTreeMap::new(),
             repeat: false,
             timeout: None,
+            final_command: None,
         }
     }
 }

@@ -13,6 +13,7 @@ use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::suite::plan::PlannedRun;
 
+use super::final_commands;
 use super::in_order::InOrder;
 use crate::campaign::log::Log;
 use crate::campaign::trial::Trial;
@@ -28,6 +29,8 @@ pub(super) struct TestList<'a> {
     wait_for_background: &'a dyn Fn(),
     /// The names of the runs that we have started, in order.
     started: Vec<String>,
+    /// The runs that the finished tests still need.
+    pub(super) follow_ups: Vec<PlannedRun>,
 }
 
 impl<'a> TestList<'a> {
@@ -38,7 +41,14 @@ impl<'a> TestList<'a> {
         wait_for_background: &'a dyn Fn(),
     ) -> Self {
         let progress = InOrder::new(progress);
-        TestList { tests, goals, progress, wait_for_background, started: Vec::new() }
+        TestList {
+            tests,
+            goals,
+            progress,
+            wait_for_background,
+            started: Vec::new(),
+            follow_ups: Vec::new(),
+        }
     }
 }
 
@@ -70,7 +80,8 @@ impl Strategy for TestList<'_> {
         });
     }
 
-    fn assess(&mut self, _log: &Log, _run: &mut FinishedRun) -> Files {
+    fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
+        self.follow_ups.extend(final_commands::remaining(run));
         Files::Keep
     }
 

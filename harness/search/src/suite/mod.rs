@@ -3,6 +3,7 @@
 //! For example, `splitbrain run` on three tests makes each of them a goal, and hands them to the
 //! campaign as a fixed list. We rewrite `summary.json` as each run finishes.
 
+mod final_commands;
 mod images;
 mod in_order;
 mod list;
@@ -76,8 +77,14 @@ impl<'a> SuiteRun<'a> {
         tests.iter().for_each(|test| self.goals.add_goal(Goal::test(&test.name)));
         self.campaign.batch.save(summary(&self.campaign, &self.goals))?;
 
-        let mut list = TestList::new(tests, &self.goals, progress, wait_for_background);
-        self.campaign.run(&mut list, Duration::MAX)
+        let mut list = TestList::new(tests, &self.goals, progress.clone(), wait_for_background);
+        self.campaign.run(&mut list, Duration::MAX)?;
+
+        let follow_ups = list.follow_ups;
+        if follow_ups.is_empty() {
+            return Ok(());
+        }
+        self.run_beside(&follow_ups, progress, wait_for_background)
     }
 
     /// Executes the standard tests. An obstacle prevents a pass, unless it is `waived`.

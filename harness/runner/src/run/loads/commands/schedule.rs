@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use anyhow::bail;
 use parking_lot::Mutex;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use splitbrain_history::seed::Stream;
-use splitbrain_record::{CommandKind, Diagnostic, Event};
+use splitbrain_history::seed::{Seed, Stream};
+use splitbrain_record::{CommandKind, Diagnostic, Event, Purpose};
 use splitbrain_testbed::cluster::Place;
 use splitbrain_workloads::CommandsSpec;
 
 use crate::run::shared::workload::Workload;
+use crate::suite::plan::PlannedRun;
 use crate::suite::template::{self, TestCommand};
 
 /// The commands chosen for a run, based on the seed.
@@ -21,8 +22,48 @@ pub(super) struct Schedule {
     pub(super) anytime: Vec<Rotation>,
     /// The repeated command line in `run`, which runs once more on the healed cluster.
     last_round: Option<TestCommand>,
-    /// The `finally_` and `eventually_` commands, in a random order.
+    /// The `finally_` and `eventually_` commands, in the order in which we prefer them.
     pub(super) finals: Vec<TestCommand>,
+    /// How many of them may run.
+    finals_max: usize,
+}
+
+/// Which of its final commands a run executes.
+///
+/// In Antithesis, a final command ends its branch of the test, so it may drain a queue that another one
+/// expects to be full. We can't branch a cluster, so a test gets a run for each.
+pub(super) enum Finals {
+    Named(String),
+    Drawn(Seed),
+    /// All in turn. A canary must show its failure in one run, and its controls must match it.
+    All,
+}
+
+impl Finals {
+    pub(super) fn new(spec: &CommandsSpec, plan: &PlannedRun) -> Finals {
+        if let Some(name) = &spec.final_command {
+            return Finals::Named(name.clone());
+        }
+        if plan.purpose != Purpose::Test {
+            return Finals::All;
+        }
+
+        // A recording's crash images share its seed, but must not all get the same check.
+        let crash = plan.image().map(|image| image.at.0).unwrap_or_default();
+        Finals::Drawn(plan.seed.child(&format!("final-{crash}")))
+    }
+
+    /// Fails if the named command is not among `commands`.
+    pub(super) fn check(&self, commands: &[TestCommand]) -> anyhow::Result<()> {
+        let Finals::Named(name) = self else { return Ok(()) };
+        if !commands.iter().any(|command| command.kind.is_final() && command.name == *name) {
+            bail!(Diagnostic::new(
+                format!("`final` names `{name}`, but this run has no such final command"),
+                "give the file name of a `finally_` or `eventually_` command",
+            ));
+        }
+        Ok(())
+    }
 }
 
 pub(super) enum Drivers {
@@ -48,7 +89,7 @@ impl Rotation {
 }
 
 impl Schedule {
-    pub(super) fn draw(commands: &[TestCommand], mut random: Stream) -> Schedule {
+    pub(super) fn draw(commands: &[TestCommand], wanted: &Finals, mut random: Stream) -> Schedule {
         use CommandKind::*;
         let of = |kinds: &[CommandKind]| {
             commands
@@ -73,19 +114,22 @@ impl Schedule {
 
         let mut finals = of(&[Finally, Eventually]);
         let last_round = finals.extract_if(.., |command| command.file.is_none()).next();
-        finals.shuffle(&mut random);
-        Schedule { first, drivers, anytime, last_round, finals }
+        match wanted {
+            Finals::Named(name) => finals.sort_by_key(|command| command.name != *name),
+            Finals::Drawn(seed) => finals.shuffle(&mut seed.stream("order")),
+            Finals::All => {}
+        }
+
+        let finals_max = if matches!(wanted, Finals::All) { finals.len() } else { 1 };
+        Schedule { first, drivers, anytime, last_round, finals, finals_max }
     }
 
     /// Returns the commands to run on the healed cluster. A `finally_` command may only run if all
     /// other commands `have_finished`.
-    ///
-    /// In Antithesis, a final command ends its branch of the test, so it may drain a queue that
-    /// another one expects to be full. We can't branch a cluster, so a run only gets one of them.
     pub(super) fn after_heal(&self, have_finished: bool) -> impl Iterator<Item = &TestCommand> {
         let may_run =
-            |command: &&TestCommand| have_finished || command.kind == CommandKind::Eventually;
-        self.last_round.iter().chain(self.finals.iter().find(may_run))
+            move |command: &&TestCommand| have_finished || command.kind == CommandKind::Eventually;
+        self.last_round.iter().chain(self.finals.iter().filter(may_run).take(self.finals_max))
     }
 }
 

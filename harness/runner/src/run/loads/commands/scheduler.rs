@@ -15,7 +15,7 @@ use splitbrain_workloads::CommandsSpec;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::schedule::Schedule;
+use super::schedule::{Finals, Schedule};
 use crate::run::loads::commands::executor::Executor;
 use crate::run::loads::commands::schedule::Drivers;
 use crate::run::loads::commands::schedule::Rotation;
@@ -47,6 +47,7 @@ pub(super) struct Scheduler {
     schedule: OnceLock<Schedule>,
     stage: watch::Sender<Stage>,
     seed: Seed,
+    finals: Finals,
     /// The number of drivers that can run at a time.
     clients: u16,
     /// The minimum interval between one client's command starts. This enforces the run's `rate`.
@@ -79,6 +80,7 @@ impl Scheduler {
             schedule: OnceLock::new(),
             stage: watch::Sender::new(Stage::Waiting),
             seed: plan.seed,
+            finals: Finals::new(spec, plan),
             is_recorded: plan.is_recorded(),
             clients: plan.clients,
             interval: plan.rate.per_second().map_or(Duration::ZERO, interval),
@@ -138,7 +140,7 @@ impl Scheduler {
     }
 
     fn draw(&self, commands: &[TestCommand]) -> Schedule {
-        Schedule::draw(commands, self.seed.stream("commands"))
+        Schedule::draw(commands, &self.finals, self.seed.stream("commands"))
     }
 
     fn adopt(
@@ -149,6 +151,7 @@ impl Scheduler {
         let listed = commands.iter().map(|command| (command.name.clone(), command.kind));
         workload.events.emit_own(Event::Commands(listed.collect()));
 
+        self.finals.check(commands)?;
         workload.cluster.forward_ports_to_commands()?;
         self.executor.activity.begin(workload, commands)?;
         Ok(self.schedule.get_or_init(|| self.draw(commands)))
