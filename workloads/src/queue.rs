@@ -52,7 +52,7 @@ impl Workload for QueueSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        vec![Capability::Transaction, Capability::AtomicList]
+        vec![Capability::Transaction, Capability::List]
     }
 
     fn kinds(&self) -> Vec<OpKind> {

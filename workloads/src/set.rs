@@ -55,7 +55,9 @@ fn is_zero(percentage: &u8) -> bool {
 impl SetSpec {
     /// See [`super::WorkloadSpec::adapted`].
     pub(super) fn adapted(&self, capabilities: &[Capability]) -> SetSpec {
-        let by_key = self.is_by_key() || !capabilities.contains(&Capability::AtomicList);
+        // Only a list that runs beside adds must be a snapshot.
+        let needed = if self.lists == 0 { Capability::List } else { Capability::AtomicList };
+        let by_key = self.is_by_key() || !capabilities.contains(&needed);
         SetSpec { by_key, ..self.clone() }
     }
 
@@ -283,6 +285,8 @@ mod tests {
     fn a_set_is_read_key_by_key_if_the_target_has_no_list() {
         let set = SetSpec::default();
         assert_eq!(set.adapted(&[Capability::AtomicList]), set);
+        assert!(set.adapted(&[Capability::List]).by_key);
+        assert!(!SetSpec { lists: 0, ..set.clone() }.adapted(&[Capability::List]).by_key);
         assert_eq!(set.adapted(&[]).describe(), "set, read key by key");
     }
 

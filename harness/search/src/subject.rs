@@ -155,7 +155,10 @@ impl Subject {
         let implies_keys = |capability: &Capability| {
             matches!(
                 capability,
-                Capability::CompareAndSet | Capability::Delete | Capability::AtomicList
+                Capability::CompareAndSet
+                    | Capability::Delete
+                    | Capability::List
+                    | Capability::AtomicList
             )
         };
         let is_in_doubt = !self.given.is_suite

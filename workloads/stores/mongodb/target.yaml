@@ -64,7 +64,8 @@ remove: { driver: remove-member, body: { member: "{member.advertised}" } }
 driver: >-
   splitbrain-mongodb --write-concern {write-concern} --journal {journal} --read-concern {read-concern}
   --read-preference {read-preference} --causal {causal}
-can: [compare-and-set, delete, atomic-list, local-read, session-read, increment, list-append, transaction]
+# No `atomic-list`: outside a transaction, a `find` over a range is not from one point in time.
+can: [compare-and-set, delete, list, local-read, session-read, increment, list-append, transaction]
 conformance:
   - { set: { read-concern: linearizable }, loads: [deletes, increment, append] }
   - { set: { read-concern: snapshot }, consistency: snapshot-isolation, loads: [transactions] }

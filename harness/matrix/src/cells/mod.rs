@@ -113,11 +113,14 @@ fn capabilities(model: Model) -> Vec<Capability> {
     let with_leaders =
         [CompareAndSet, BoundedRead, Increment, IdempotencyKey, Lock, FencingToken, Log];
     match model {
-        Model::SingleLeader => {
-            capabilities.extend(with_leaders.into_iter().chain([AtomicList, Transaction, Watch]))
-        }
+        Model::SingleLeader => capabilities.extend(with_leaders.into_iter().chain([
+            List,
+            AtomicList,
+            Transaction,
+            Watch,
+        ])),
         Model::Sharded => capabilities.extend(with_leaders),
-        Model::MultiLeader | Model::Leaderless => capabilities.extend([AtomicList, Siblings]),
+        Model::MultiLeader | Model::Leaderless => capabilities.extend([List, AtomicList, Siblings]),
     }
     capabilities
 }

@@ -96,13 +96,13 @@ mod tests {
 
     #[test]
     fn every_capability_of_a_driver_has_a_load() {
-        use Capability::{AtomicList, IdempotencyKey, LocalRead};
+        use Capability::{AtomicList, IdempotencyKey, List, LocalRead};
         let all = Capability::VARIANTS.join(", ");
         let runs = runs(&format!("driver: d\ncan: [{all}]")).unwrap();
 
-        // The first two are used whenever they're available, and the protocol doesn't have the
-        // third.
-        let mut covered = vec![AtomicList, LocalRead, IdempotencyKey];
+        // The first three are used whenever they're available, and the protocol doesn't have the
+        // fourth.
+        let mut covered = vec![List, AtomicList, LocalRead, IdempotencyKey];
         covered.extend(runs.iter().flat_map(|run| run.workload.needs()));
         for capability in Capability::iter() {
             assert!(covered.contains(&capability), "{capability:?}");

@@ -351,7 +351,9 @@ impl Run {
         let value_size = settings.get(VALUE_SIZE).and_then(|size| size.parse::<u64>().ok());
         let has_large_values = value_size.is_some_and(|bytes| bytes >= 1_000);
         if alters_keys || has_large_values {
-            capabilities.retain(|capability| *capability != Capability::AtomicList);
+            capabilities.retain(|capability| {
+                !matches!(capability, Capability::List | Capability::AtomicList)
+            });
         }
         Some(capabilities)
     }

@@ -153,6 +153,9 @@ impl Description {
             if is_always_local && !capabilities.contains(&Capability::LocalRead) {
                 capabilities.push(Capability::LocalRead);
             }
+            if capabilities.contains(&Capability::AtomicList) {
+                capabilities.push(Capability::List);
+            }
             return capabilities;
         }
 
@@ -161,6 +164,7 @@ impl Description {
         let offered = [
             (Capability::CompareAndSet, has(&[OpKind::CompareAndSet])),
             (Capability::Delete, has(&[OpKind::Delete])),
+            (Capability::List, has(&[OpKind::List])),
             (Capability::AtomicList, has(&[OpKind::List])),
             (Capability::LocalRead, is_always_local || reads("local")),
             (Capability::SessionRead, reads("session")),

@@ -16,7 +16,9 @@ pub enum Capability {
     CompareAndSet,
     /// [`Op::Delete`].
     Delete,
-    /// [`Op::List`] in one snapshot.
+    /// [`Op::List`], which may miss a concurrent write and still show a later one.
+    List,
+    /// [`Op::List`] in one snapshot. It implies `list`.
     AtomicList,
     /// [`Consistency::Local`] reads at a node of the client's choice.
     LocalRead,
