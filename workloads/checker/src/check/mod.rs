@@ -31,6 +31,8 @@ use splitbrain_history::{History, Kind, OperationId};
 
 use self::table::{Checker, Role, Unsupported};
 use crate::final_state::agreement;
+use crate::final_state::eventual::check_values;
+use crate::final_state::unlisted::unlisted_keys;
 use crate::listings::{self, CutSets};
 use crate::search::Budget;
 use crate::support::{Undecidable, unjudged};
@@ -97,7 +99,7 @@ pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     history.complete = true;
     // The missing elements may only be late, or their keys may be gone by now.
     if listings::has_cut_lists(&history) {
-        return Some(listings::unlisted_keys(&history).into_iter().collect());
+        return Some(unlisted_keys(&history).into_iter().collect());
     }
     let failed = failed_final_checks(&history);
 
@@ -151,7 +153,7 @@ fn check_operations(history: &History, options: Options<'_>) -> Result<Assessmen
         let judged = if checker.role == Role::FinalState { history } else { &*masked };
         judgements.push(guarded(checker.name, judged, prefix.as_ref(), check));
     }
-    judgements.splice(..0, cut.judge(history));
+    judgements.splice(..0, cut.judge(history, check_values));
     judgements.extend(responses::check(history));
     if let Some(why) = &history.header.no_pass_reason {
         judgements.insert(0, Judgement::unknown(CAVEAT, why));

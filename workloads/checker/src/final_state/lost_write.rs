@@ -26,8 +26,8 @@ use splitbrain_history::{History, Operation, OperationId};
 
 use super::final_reads::{FinalReads, ObjectId, result_for};
 use super::tally::Tally;
+use crate::final_state::unlisted::check_with_lookups;
 use crate::linearizable::{VersionAccess, list, proof_closure};
-use crate::listings::check_with_lookups;
 use crate::support::elements::Prefixes;
 use crate::support::explanation::{self, Times};
 use crate::support::findings::{Candidate, Findings, Rank};

@@ -12,7 +12,7 @@
 //! |---|---|
 //! | registers, sets and lists with a single write order | [`lost_write`] |
 //! | registers with deletes or conflicts; merged sets and lists | [`crate::final_state::eventual`] |
-//! | sets whose missing elements were read by key | [`crate::listings`] |
+//! | sets whose missing elements were read by key | [`unlisted`] |
 //! | registers in transactions | [`transactional`] |
 //! | accounts | `types/bank/transfers.rs` |
 //! | counters | `types/counter/sums.rs` |
@@ -27,3 +27,4 @@ pub mod lost_write;
 pub(crate) mod tally;
 pub(crate) mod transactional;
 pub(crate) mod unanswered;
+pub mod unlisted;

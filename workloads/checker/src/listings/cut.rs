@@ -22,7 +22,6 @@ use splitbrain_history::{History, Operation, Origin};
 
 use super::lookups::is_run_of_sets;
 use super::{Add, Lookups, adds_by_set, elements};
-use crate::final_state::eventual;
 use crate::support::explanation;
 use crate::support::time::{begin, end};
 
@@ -101,7 +100,7 @@ impl<'h> CutSets<'h> {
         self.0.is_empty()
     }
 
-    pub(super) fn contains(&self, prefix: &Key) -> bool {
+    pub(crate) fn contains(&self, prefix: &Key) -> bool {
         self.0.contains_key(prefix)
     }
 
@@ -130,13 +129,17 @@ impl<'h> CutSets<'h> {
     }
 
     /// Judges the lists that were cut short, if there are any. They never pass, and they fail if
-    /// they hold an element that no add explains.
-    pub(crate) fn judge(&self, history: &History) -> Option<Judgement> {
+    /// `check_values` finds an element that no add explains.
+    pub(crate) fn judge(
+        &self,
+        history: &History,
+        check_values: fn(&History) -> Judgement,
+    ) -> Option<Judgement> {
         let (prefix, cut) = self.0.first_key_value()?;
 
         // The checkers for `eventual` and `regular` look for such elements themselves.
         if !history.header.consistency.is_some_and(|level| level.is_convergent()) {
-            let values = eventual::check_values(history);
+            let values = check_values(history);
             if values.verdict == Verdict::Fail {
                 return Some(Judgement { checker: NAME.to_string(), ..values });
             }

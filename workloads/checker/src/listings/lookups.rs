@@ -9,7 +9,7 @@ pub(crate) fn is_lookup(history: &History, operation: &Operation) -> bool {
     operation.is_final() && matches!(operation.op, Op::Read { .. }) && is_run_of_sets(history)
 }
 
-pub(super) fn is_run_of_sets(history: &History) -> bool {
+pub(crate) fn is_run_of_sets(history: &History) -> bool {
     history.header.kind == Kind::Set && history.header.nodes > 0
 }
 
@@ -25,7 +25,7 @@ impl<'h> Lookups<'h> {
     }
 
     /// Returns whether any lookup returned a value.
-    pub(super) fn has_found_any(&self) -> bool {
+    pub(crate) fn has_found_any(&self) -> bool {
         self.0.values().any(|read| matches!(read.reply(), Some(Reply::Read(Some(_)))))
     }
 
@@ -35,7 +35,7 @@ impl<'h> Lookups<'h> {
     }
 
     /// Returns the lookup of an add's key, if it found the key absent or with another value.
-    pub(super) fn missing(&self, add: &Operation) -> Option<&'h Operation> {
+    pub(crate) fn missing(&self, add: &Operation) -> Option<&'h Operation> {
         self.0.get(add.op.key()).copied().filter(|read| !returns_element(read, add))
     }
 }

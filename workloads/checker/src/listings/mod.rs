@@ -13,7 +13,6 @@
 
 mod cut;
 mod lookups;
-mod lost;
 #[cfg(test)]
 mod tests;
 
@@ -24,18 +23,16 @@ use splitbrain_history::{History, Operation};
 
 pub(crate) use cut::{CutSets, NAME};
 pub use cut::{has_cut_lists, have_lists_stopped_growing, without_longest_lists};
-pub(crate) use lookups::{Lookups, is_lookup};
-pub(crate) use lost::check_with_lookups;
-pub use lost::unlisted_keys;
+pub(crate) use lookups::{Lookups, is_lookup, is_run_of_sets};
 
 use crate::support::elements::Prefixes;
 use crate::support::time::{begin, end};
 
 /// An acknowledged add.
 #[derive(Clone, Copy)]
-struct Add<'h> {
-    operation: &'h Operation,
-    element: Value,
+pub(crate) struct Add<'h> {
+    pub(crate) operation: &'h Operation,
+    pub(crate) element: Value,
 }
 
 impl<'h> Add<'h> {
@@ -52,7 +49,7 @@ impl<'h> Add<'h> {
 
 /// Returns the acknowledged adds in invocation order, by their set's prefix. An add to a set that
 /// was never read is filed under its own key.
-fn adds_by_set(history: &History) -> BTreeMap<&Key, Vec<Add<'_>>> {
+pub(crate) fn adds_by_set(history: &History) -> BTreeMap<&Key, Vec<Add<'_>>> {
     let prefixes = Prefixes::from_history(history);
     let mut sets: BTreeMap<&Key, Vec<Add<'_>>> = BTreeMap::new();
     for add in history.operations.iter().filter_map(Add::of) {
@@ -62,7 +59,7 @@ fn adds_by_set(history: &History) -> BTreeMap<&Key, Vec<Add<'_>>> {
 }
 
 /// Returns the elements that a list returned; none if it got no response.
-fn elements(list: &Operation) -> &[Value] {
+pub(crate) fn elements(list: &Operation) -> &[Value] {
     match list.reply() {
         Some(Reply::Listed(elements)) => elements,
         _ => &[],

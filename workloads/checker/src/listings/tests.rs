@@ -8,8 +8,9 @@ use splitbrain_history::History;
 use splitbrain_history::verdict::AnomalyKind::{self, Divergence, LostWrite, Phantom, StaleRead};
 use splitbrain_history::verdict::Verdict;
 
-use super::{NAME, have_lists_stopped_growing, unlisted_keys, without_longest_lists};
+use super::{NAME, have_lists_stopped_growing, without_longest_lists};
 use crate::check::{Assessment, check_run};
+use crate::final_state::unlisted::unlisted_keys;
 use crate::recheck::counterexample::{self, NoExcerpt};
 use crate::recheck::{brute_force, testing};
 

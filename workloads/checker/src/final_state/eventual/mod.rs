@@ -31,7 +31,8 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Kind, Operation};
 
 use super::lost_write;
-use crate::listings::{check_with_lookups, is_lookup};
+use crate::final_state::unlisted::check_with_lookups;
+use crate::listings::is_lookup;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::{explanation, unjudged};
 

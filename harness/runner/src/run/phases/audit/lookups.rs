@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use consistency_checker::listings::unlisted_keys;
+use consistency_checker::final_state::unlisted::unlisted_keys;
 use futures_util::future::try_join_all;
 use rand::seq::SliceRandom;
 use splitbrain_history::operation::{Consistency, Key, NodeId, Op, Outcome, Reply};

@@ -5,11 +5,9 @@ use splitbrain_history::operation::{Key, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement};
 use splitbrain_history::{History, Operation};
 
-use super::lookups::is_run_of_sets;
-use super::{Add, CutSets, Lookups, adds_by_set, elements};
 use crate::final_state::final_reads::{FinalReads, ObjectId};
-use crate::final_state::lost_write;
 use crate::final_state::tally::Tally;
+use crate::listings::{Add, CutSets, Lookups, adds_by_set, elements, is_run_of_sets};
 use crate::support::explanation::{self, Times};
 use crate::support::findings::{Candidate, Findings, Rank};
 
@@ -65,7 +63,7 @@ pub(crate) fn check_with_lookups(history: &History) -> Option<Judgement> {
             }
         }
     }
-    Some(tally.judge(lost_write::NAME, findings, explain))
+    Some(tally.judge(AnomalyKind::LostWrite.name(), findings, explain))
 }
 
 fn set_with(prefix: &Key) -> ObjectId<'_> {
