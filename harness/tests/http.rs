@@ -113,6 +113,26 @@ fn status_202_is_an_acknowledgement_only_if_the_target_says_so() {
     ends(directory_with_store().path(), &suite(&advised, SET), PASS, &[]);
 }
 
+/// Writes a self-signed certificate to `trusted.pem`, and with its key to `server.pem`.
+fn create_certificate(directory: &Path, key: &str) {
+    let script = format!(
+        "openssl req -x509 -newkey {key} -nodes -subj /CN=store -keyout key.pem -out trusted.pem \
+         && cat key.pem trusted.pem >server.pem"
+    );
+    let created = Command::new("sh").args(["-c", &script]).current_dir(directory).output().unwrap();
+    assert!(created.status.success(), "{created:?}");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_node_that_we_started_may_have_any_certificate() {
+    let directory = directory_with_store();
+    create_certificate(directory.path(), "ec -pkeyopt ec_paramgen_curve:P-521");
+
+    let target = with_habits("tls") + "\n  tls: true\n  copies: { server.pem: server.pem }";
+    ends(directory.path(), &suite(&target, SET), PASS, &[]);
+}
+
 /// A store that the test started, and not Splitbrain.
 struct ExternalStore {
     process: Child,
@@ -120,13 +140,9 @@ struct ExternalStore {
 }
 
 impl ExternalStore {
-    /// Starts the store with a new self-signed certificate, which it saves as `trusted.pem`.
+    /// Starts the store with a new self-signed certificate.
     fn start(directory: &Path) -> ExternalStore {
-        let script = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=store -keyout key.pem \
-                      -out trusted.pem && cat key.pem trusted.pem >server.pem";
-        let created =
-            Command::new("sh").args(["-c", script]).current_dir(directory).output().unwrap();
-        assert!(created.status.success(), "{created:?}");
+        create_certificate(directory, "rsa:2048");
 
         let mut command = Command::new("python3");
         command.args(["http_store.py", "127.0.0.1:0", "tls"]).current_dir(directory);

@@ -171,10 +171,11 @@ impl DirectRequest<'_> {
         let invalid = || Permanent("its URL or one of its headers is not valid".to_string());
         let built = self.build_http().ok_or_else(invalid)?;
 
+        let silent = || format!("no response within {} ms", self.limit.as_millis());
         let routed = self.target.direct_connections.route(built, &self.base(), self.names.topology);
         exchange::send(routed).await.map_err(|outcome| match outcome {
             Outcome::Fail(_) => advice::for_outcome(&outcome).map_or_else(invalid, Permanent),
-            _ => Transient(format!("no response within {} ms", self.limit.as_millis())),
+            _ => Transient(advice::for_outcome(&outcome).unwrap_or_else(silent)),
         })
     }
 

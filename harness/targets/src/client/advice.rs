@@ -5,11 +5,17 @@ use splitbrain_history::operation::{Outcome, Reason};
 /// The reason code for a request that we didn't send, because of the server's certificate.
 pub(super) const UNTRUSTED_CERTIFICATE: &str = "untrusted-certificate";
 
+/// The reason code for any other error in a TLS handshake.
+pub(super) const TLS_HANDSHAKE: &str = "tls-handshake";
+
 /// Returns the next step for a user whose HTTP request always has this outcome, if we know one.
 pub fn for_outcome(outcome: &Outcome) -> Option<String> {
     let (Outcome::Fail(reason) | Outcome::Info(reason)) = outcome else { return None };
     match reason.code() {
         UNTRUSTED_CERTIFICATE => Some(for_certificate(reason)),
+        TLS_HANDSHAKE => Some(format!(
+            "{reason}; check that the server speaks TLS 1.2 or 1.3, with an RSA, P-256, P-384 or Ed25519 key"
+        )),
         "status-202" => Some(
             "status 202 only says that the request was accepted; if the store guarantees to keep \
              such a write, add `ok: { status: [200, 202] }` to the target"

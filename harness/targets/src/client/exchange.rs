@@ -7,7 +7,7 @@ use reqwest::RequestBuilder;
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_results::secret;
 
-use super::advice::UNTRUSTED_CERTIFICATE;
+use super::advice::{TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
 use super::answer::malformed;
 use super::body::Body;
 use crate::description::Response;
@@ -52,10 +52,14 @@ pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
     }
 
     let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
-    if let Some(rustls::Error::InvalidCertificate(why)) =
-        causes.clone().find_map(|cause| cause.downcast_ref())
-    {
-        return Outcome::Fail(Reason::new(format!("{UNTRUSTED_CERTIFICATE}: {why}")));
+    match causes.clone().find_map(|cause| cause.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(why)) => {
+            return Outcome::Fail(Reason::new(format!("{UNTRUSTED_CERTIFICATE}: {why}")));
+        }
+        Some(why) if error.is_connect() => {
+            return Outcome::Info(Reason::new(format!("{TLS_HANDSHAKE}: {why}")));
+        }
+        _ => {}
     }
     if let Some(cause) = causes.find(|cause| is_protocol_error(error, *cause)) {
         return malformed(&format!("bytes that are not HTTP ({cause})"));

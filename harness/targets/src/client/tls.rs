@@ -80,6 +80,7 @@ fn configuration(description: &Description, identity: Identity) -> anyhow::Resul
         }
     };
 
+    configuration.alpn_protocols = vec![b"http/1.1".to_vec()];
     // All clients share this configuration, but must not share a session.
     configuration.resumption = Resumption::disabled();
     Ok(configuration)
@@ -174,7 +175,12 @@ impl ServerCertVerifier for Verifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        // We can't verify these, but a store may choose one for a certificate that it generates.
+        if matches!(self.identity, Identity::Unchecked) {
+            schemes.extend([SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::ED448]);
+        }
+        schemes
     }
 }
 
