@@ -86,6 +86,16 @@ fn a_listing_follows_its_cursor_and_still_shows_a_loss() {
 }
 
 #[test]
+#[ignore = "long"]
+fn pages_and_compression_hide_no_invalid_response() {
+    for (habits, anomaly) in [("link phantom", "987654321"), ("gzip cut", "cannot be decoded")] {
+        let suite =
+            suite(&with_habits(habits), SET).replace("http:", "timeouts: { settle: 2s }\n  http:");
+        ends(directory_with_store().path(), &suite, FAIL, &[anomaly]);
+    }
+}
+
+#[test]
 fn a_failure_without_faults_quotes_the_response_that_we_took_for_an_acknowledgement() {
     let directory = directory_with_store();
     let expected = ["check the target first", "> PUT /kv/s%2F", r#"< 200 {"stored": false}"#];

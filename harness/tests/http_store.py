@@ -2,8 +2,10 @@
 
 gzip       compresses every response, whether or not the client asked for that
 login      serves only clients that have the cookie from POST /login, and logs each login
+cut        after 30 writes, cuts the compressed body of every read short
 link       lists 20 values at a time, with a Link header
 cursor     lists 20 values at a time, with a cursor in the body
+phantom    while the load runs, every other first page has a value that nobody wrote
 aborts     aborts every third conditional write with status 409
 accepted   acknowledges writes with status 202
 tls        serves HTTPS, with the certificate and the key in server.pem
@@ -27,6 +29,7 @@ values: dict[str, str] = {}
 versions: dict[str, str] = {}
 writes = itertools.count(1)
 swaps = itertools.count(1)
+listings = itertools.count()
 lock = threading.Lock()
 
 
@@ -41,6 +44,8 @@ class Handler(BaseHTTPRequestHandler):
         data = json.dumps(body).encode()
         if "gzip" in habits:
             data = gzip.compress(data)
+            if "cut" in habits and self.command == "GET" and len(values) > 30:
+                data = data[:-12]
             headers["Content_Encoding"] = "gzip"
 
         self.send_response(status)
@@ -99,6 +104,8 @@ class Handler(BaseHTTPRequestHandler):
         page = [values[key] for key in keys[:size]]
         following = keys[size] if len(keys) > size else None
 
+        if "phantom" in habits and not start and 25 < len(keys) < 100 and next(listings) % 2 == 0:
+            page.insert(0, "987654321")
         if following and "link" in habits:
             link = f"http://{listen}/list/{quote(prefix, safe='')}?from={quote(following, safe='')}"
             return self.reply(200, {"values": page}, Link=f'<{link}>; rel="next"')

@@ -11,14 +11,17 @@ use parking_lot::RwLock;
 use serde_json::Value as Json;
 use splitbrain_record::Diagnostic;
 
-use super::names;
+use super::{fields, names};
 use crate::url_password;
 
 /// How the variables for these passwords begin.
 pub(super) const PREFIX: &str = "SPLITBRAIN_SECRET_";
 
 /// The keys whose entries the user names, so that a name can say that its value is a password.
-const NAMED_VALUES: [&str; 5] = ["set", "env", "vars", "headers", "body"];
+const NAMED_VALUES: [&str; 4] = ["set", "env", "vars", "headers"];
+
+/// The keys that hold what a request sends. Its fields have names at any depth, and inside its text.
+const SENT: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "body", "form"];
 
 /// The passwords that we have taken out of plans, by variable.
 static TAKEN: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
@@ -32,13 +35,13 @@ pub fn variables() -> BTreeMap<String, String> {
 /// there were any.
 pub fn take_out(suite: &mut Json) -> bool {
     let original = suite.clone();
-    visit(suite, Place { key: "", is_named: false }, &mut take_out_of);
+    visit(suite, Place::default(), &mut take_out_of);
 
     // A password may be repeated where nothing marks it, such as in a command's arguments.
     let mut repeated: Vec<_> = variables().into_iter().collect();
     repeated.retain(|(_, password)| names::is_distinctive_credential(password));
     repeated.sort_by_key(|(_, password)| std::cmp::Reverse(password.len()));
-    visit(suite, Place { key: "", is_named: false }, &mut |_, text| {
+    visit(suite, Place::default(), &mut |_, text| {
         for (variable, password) in &repeated {
             *text = text.replace(password, &placeholder(variable));
         }
@@ -74,7 +77,7 @@ pub(crate) fn put_back(suite: &mut Json) -> Result<(), Diagnostic> {
     for (variable, password) in passwords {
         TAKEN.write().insert(variable.to_string(), password.clone());
         super::remember_password(variable, &password);
-        visit(suite, Place { key: "", is_named: false }, &mut |_, text| {
+        visit(suite, Place::default(), &mut |_, text| {
             *text = text.replace(&placeholder(variable), &password);
         });
     }
@@ -90,12 +93,14 @@ pub fn masked_setting(name: &str, value: &str) -> String {
 }
 
 /// Where a string stands in a suite.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Place<'a> {
     /// The nearest key.
     key: &'a str,
     /// Whether that key names a setting, a variable, a header or a field of a request.
     is_named: bool,
+    /// Whether it is below one of the [`SENT`] keys.
+    is_sent: bool,
 }
 
 fn visit(value: &mut Json, place: Place<'_>, change: &mut dyn FnMut(Place<'_>, &mut String)) {
@@ -107,9 +112,13 @@ fn visit(value: &mut Json, place: Place<'_>, change: &mut dyn FnMut(Place<'_>, &
             let is_named_target = ["target", "control"].contains(&place.key) && entries.len() == 1;
             for (key, entry) in entries {
                 let inner = match key.as_str() {
-                    _ if is_named_target => Place { key: "set", is_named: false },
+                    _ if is_named_target => Place { key: "set", ..Place::default() },
                     "default" if place.is_named => place,
-                    key => Place { key, is_named: NAMED_VALUES.contains(&place.key) },
+                    key => Place {
+                        key,
+                        is_named: place.is_sent || NAMED_VALUES.contains(&place.key),
+                        is_sent: place.is_sent || SENT.contains(&key),
+                    },
                 };
                 visit(entry, inner, change);
             }
@@ -119,6 +128,11 @@ fn visit(value: &mut Json, place: Place<'_>, change: &mut dyn FnMut(Place<'_>, &
 }
 
 fn take_out_of(place: Place<'_>, text: &mut String) {
+    let is_cookie = place.is_named && place.key.eq_ignore_ascii_case("cookie");
+    if place.is_sent || is_cookie {
+        take_out_of_fields(text, is_cookie);
+    }
+
     let in_setting = password_in_setting(place.key, text).filter(|_| place.is_named);
     let ranges = match in_setting {
         Some(password) => {
@@ -134,6 +148,19 @@ fn take_out_of(place: Place<'_>, text: &mut String) {
         if is_literal(password) && (place.is_named || !is_code(password)) {
             let variable = variable_for(place.key, password);
             text.replace_range(range, &placeholder(&variable));
+        }
+    }
+}
+
+/// Replaces the passwords among the fields in a request's text.
+fn take_out_of_fields(text: &mut String, is_cookie: bool) {
+    let original = text.clone();
+    for (name, range) in fields::find(&original).into_iter().rev() {
+        let value = &original[range.clone()];
+        let is_password = names::holds_credential(name, value)
+            || (is_cookie && names::is_distinctive_credential(value));
+        if is_password && is_literal(value) {
+            text.replace_range(range, &placeholder(&variable_for(name, value)));
         }
     }
 }
@@ -216,6 +243,28 @@ mod tests {
         }
         assert_eq!(saved["target"]["redis"]["password"], "{env.SPLITBRAIN_SECRET_PASSWORD}");
         assert_eq!(crate::secret::masked("hyacinth-3"), "{env.SPLITBRAIN_SECRET_AUTHORIZATION}");
+
+        put_back(&mut saved).unwrap();
+        assert_eq!(saved, suite);
+    }
+
+    #[test]
+    fn passwords_are_taken_out_of_every_part_of_a_request() {
+        let suite = json!({ "target": {
+            "headers": { "Cookie": "theme=dark; session=larkspur-51" },
+            "login": { "form": { "password": "larkspur-52" } },
+            "http": {
+                "read": { "GET": "/{key}?api_key=larkspur-53&access_token=larkspur-54&token={token}" },
+                "write": { "body": { "auth": [{ "password": "larkspur-55" }] } },
+                "delete": { "body": r#"{"user": "me", "password": "larkspur-56"}"# },
+            },
+        }});
+
+        let mut saved = suite.clone();
+        take_out(&mut saved);
+        let text = saved.to_string();
+        assert!(!text.contains("larkspur") && text.contains("token={token}"), "{text}");
+        assert!(text.contains("theme=dark"), "{text}");
 
         put_back(&mut saved).unwrap();
         assert_eq!(saved, suite);

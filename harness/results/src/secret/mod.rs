@@ -11,6 +11,7 @@
 //! messages and the saved log show `{env.DB_PASSWORD}` in place of the password. This also works if
 //! the password was URL-escaped or Base64-encoded.
 
+mod fields;
 pub(crate) mod file;
 pub mod literal;
 mod names;

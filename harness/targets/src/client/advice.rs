@@ -16,6 +16,11 @@ pub fn for_outcome(outcome: &Outcome) -> Option<String> {
         TLS_HANDSHAKE => Some(format!(
             "{reason}; check that the server speaks TLS 1.2 or 1.3, with an RSA, P-256, P-384 or Ed25519 key"
         )),
+        "not-logged-in" => Some(
+            "that response is to `login`, so correct that request; if it is a success, such as a \
+             redirect that sets a cookie, describe it there with `ok`"
+                .to_string(),
+        ),
         "status-202" => Some(
             "status 202 only says that the request was accepted; if the store guarantees to keep \
              such a write, add `ok: { status: [200, 202] }` to the target"

@@ -3,7 +3,8 @@
 use std::error::Error;
 use std::io;
 
-use reqwest::RequestBuilder;
+use reqwest::header::{CONNECTION, TRANSFER_ENCODING};
+use reqwest::{RequestBuilder, Version};
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_results::secret;
 
@@ -23,13 +24,25 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
 
     let status = response.status().as_u16();
     // RFC 9112, section 6.3.
-    let is_close_delimited = response.content_length().is_none()
-        && !response.headers().contains_key(reqwest::header::TRANSFER_ENCODING);
+    let is_close_delimited =
+        response.content_length().is_none() && !response.headers().contains_key(TRANSFER_ENCODING);
     let headers = std::mem::take(response.headers_mut());
+    let closes = headers
+        .get(CONNECTION)
+        .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"));
+    let is_kept_alive = response.version() == Version::HTTP_11 && !closes;
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
 
     let mut body = Body::new();
-    while let Some(chunk) = response.chunk().await.map_err(|error| indefinite(&error))? {
+    let broken = |error: reqwest::Error| {
+        // Without the connection's own error, the decoder has failed on a body that arrived whole.
+        let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
+        if is_kept_alive && !error.is_timeout() && !causes.any(|cause| cause.is::<hyper::Error>()) {
+            return malformed("a compressed body that cannot be decoded");
+        }
+        indefinite(&error)
+    };
+    while let Some(chunk) = response.chunk().await.map_err(broken)? {
         body.extend(&chunk)?;
     }
 
@@ -53,6 +66,12 @@ pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
 
     let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
     match causes.clone().find_map(|cause| cause.downcast_ref()) {
+        // rustls has no words for these. The usual one is a server that shows a CA's certificate.
+        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_))) => {
+            return Outcome::Fail(Reason::new(format!(
+                "{UNTRUSTED_CERTIFICATE}: self-signed or unusable"
+            )));
+        }
         Some(rustls::Error::InvalidCertificate(why)) => {
             return Outcome::Fail(Reason::new(format!("{UNTRUSTED_CERTIFICATE}: {why}")));
         }

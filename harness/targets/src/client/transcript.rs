@@ -83,11 +83,11 @@ fn joined(head: &str, body: &str) -> String {
 
 /// Masks a text's secrets, and cuts out the middle if it is long.
 pub(super) fn abridged(text: &str) -> String {
-    if text.len() <= 2 * KEPT {
-        return secret::masked(text);
+    let start = secret::masked(first(text, MASKED));
+    if text.len() <= MASKED && start.len() <= 2 * KEPT {
+        return start;
     }
 
-    let start = secret::masked(first(text, MASKED));
     let end = secret::masked(last(text, MASKED));
     let size = units::counted(text.len() as u64, "byte");
     format!("{} [... {size} in all ...] {}", first(&start, KEPT), last(&end, KEPT))

@@ -11,6 +11,7 @@ use splitbrain_record::{Exchange, Exchanges, Invocation};
 
 use crate::text::layout::document::Document;
 use crate::text::layout::table::shortened;
+use crate::text::layout::words;
 
 /// How many characters of a request or a response fit in a failure's story.
 const BRIEF: usize = 150;
@@ -32,30 +33,39 @@ pub(crate) fn section(doc: &mut Document, operations: &[&Operation], all: &Excha
 /// For an anomaly that needed no fault, shows how we read the responses in its `proof`. A target that
 /// misreads a response is likelier than a store that fails on a healthy cluster.
 pub(crate) fn doubt_target(doc: &mut Document, proof: &[&Operation], all: &Exchanges) {
-    let last_exchange = |operation: &Operation| exchanges_of(operation, all).last();
-    let succeeded = proof.iter().filter(|operation| matches!(operation.outcome, Outcome::Ok(_)));
-    let mut succeeded = succeeded.filter_map(|it| Some((*it, last_exchange(it)?)));
+    let quotable =
+        proof.iter().filter_map(|it| Some((*it, taken_for(it)?, exchanges_of(it, all).last()?)));
 
-    let write = succeeded.clone().rfind(|(it, _)| it.op.is_acknowledged_write(&it.outcome));
-    let read = succeeded.rfind(|(it, _)| it.op.is_read());
-    let taken_for = match (write, read) {
-        (Some(_), Some(_)) => "these responses for an acknowledgement and a successful read",
-        (Some(_), None) => "this response for an acknowledgement",
-        (None, Some(_)) => "this response for a successful read",
-        (None, None) => return,
-    };
+    // Quote the last operation of each kind, in the proof's order.
+    let mut quoted: Vec<(&Operation, &str, &Exchange)> = Vec::new();
+    for (operation, kind, exchange) in quotable {
+        quoted.retain(|(_, other, _)| *other != kind);
+        quoted.push((operation, kind, exchange));
+    }
+    if quoted.is_empty() {
+        return;
+    }
 
-    doc.item(
-        "    ",
-        &format!("This needed no fault, so check the target first. We took {taken_for}:"),
-    );
-    for (operation, exchange) in write.into_iter().chain(read) {
+    let kinds: Vec<String> = quoted.iter().map(|(_, kind, _)| kind.to_string()).collect();
+    let these = if quoted.len() == 1 { "this response" } else { "these responses" };
+    let taken = format!("We took {these} for {}:", words::row(&kinds));
+    doc.item("    ", &format!("This needed no fault, so check the target first. {taken}"));
+    for (operation, _, exchange) in quoted {
         quote(doc, operation, exchange, BRIEF);
     }
-    doc.item(
-        "    ",
-        "If that is wrong, correct the target's `ok`, `fails` or pointers, or its driver.",
-    );
+    doc.item("    ", "If that is wrong, correct the target's `ok`, `fails`, `refused` or pointers, or its driver.");
+}
+
+/// Says what we took an operation's response for, unless its outcome is unknown.
+fn taken_for(operation: &Operation) -> Option<&'static str> {
+    let Operation { op, outcome, .. } = operation;
+    match outcome {
+        Outcome::Info(_) => None,
+        _ if outcome.is_unmet_condition() => Some("a mismatch"),
+        Outcome::Fail(_) => Some("a definite failure"),
+        Outcome::Ok(_) if op.is_read() => Some("a successful read"),
+        Outcome::Ok(_) => Some("an acknowledgement"),
+    }
 }
 
 fn exchanges_of<'e>(operation: &Operation, all: &'e Exchanges) -> &'e [Exchange] {

@@ -6,6 +6,7 @@
 //! The same happens when a client moves to another node. Following a redirect isn't a retry,
 //! because the first node definitely did nothing.
 
+use crate::run::shared::adds::Adds;
 use crate::run::shared::direct_client::DirectClient;
 use crate::run::shared::recorder::Recorder;
 use crate::run::shared::recorder::Route;
@@ -47,6 +48,7 @@ pub(crate) struct ClientPool {
     pub acknowledgements: Arc<Acknowledgements>,
     /// Each key's owner, if the store is sharded.
     pub owners: Option<Arc<Owners>>,
+    adds: Adds,
     /// The operation timeout.
     timeout: Duration,
     /// The next logical client ID.
@@ -111,6 +113,7 @@ impl ClientPool {
             next: AtomicU32::new(recorder.first_client),
             recorder,
             acknowledgements: Arc::default(),
+            adds: Adds::default(),
             timeout,
             proxies: Mutex::default(),
             bypassed: Mutex::default(),
@@ -350,6 +353,7 @@ impl Worker {
         let mut outcome = match origin {
             // A final read asks for the newest value, even if the target is configured for stale reads.
             Origin::Final => self.client.call_final(op).await,
+            Origin::Load(_) => self.call_under_load(op).await,
             _ => self.client.call(op).await,
         };
         let took = began.elapsed();
@@ -364,11 +368,6 @@ impl Worker {
             matches!(stage, Ok(RestoreStage::Saving)) || matches!(restore.has_changed(), Ok(true));
         if overlaps_backup && (matches!(outcome, Outcome::Ok(_)) || outcome.is_unmet_condition()) {
             outcome = Outcome::Info(Reason::new("served during the backup"));
-        }
-
-        // The checkers take a list for a snapshot, and would blame the store for our torn one.
-        if matches!(origin, Origin::Load(_)) && self.client.is_torn() {
-            outcome = Outcome::Fail(Reason::new(Reason::UNSUPPORTED));
         }
 
         let must_reconnect = matches!(outcome, Outcome::Info(_));
@@ -393,6 +392,22 @@ impl Worker {
                 // injected.
                 self.pool.acknowledgements.report(route.node).await;
             }
+        }
+        outcome
+    }
+
+    /// Sends one of the load's operations, which other clients' writes may overlap.
+    async fn call_under_load(&mut self, op: &Op) -> Outcome {
+        let began = Instant::now();
+        self.pool.adds.note(op, None);
+        let outcome = self.client.call(op).await;
+        if op.is_acknowledged_write(&outcome) {
+            self.pool.adds.note(op, Some(Instant::now()));
+        }
+
+        // The checkers take a list for a snapshot, and would blame the store for our torn one.
+        if self.client.is_torn() && !self.pool.adds.contradict(op, &outcome, began) {
+            return Outcome::Fail(Reason::new(Reason::UNSUPPORTED));
         }
         outcome
     }

@@ -1,5 +1,6 @@
 //! The parts that phases, loads and observers share. Nothing here imports any of those.
 
+pub(crate) mod adds;
 pub(crate) mod clients;
 pub(crate) mod context;
 pub(crate) mod crash_lines;
