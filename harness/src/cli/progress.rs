@@ -320,6 +320,9 @@ impl Progress for Lines {
                     print_fitted(|| text::progress::audit(at, step, &self.style));
                 }
             }
+            Some(Event::LoadExtended(lack)) => {
+                print_fitted(|| text::progress::extension(at, lack, &self.style));
+            }
             Some(Event::Frozen { nodes }) => {
                 print_fitted(|| text::progress::frozen(at, nodes, &self.style));
             }

@@ -49,6 +49,7 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
     }));
     remarks.extend(safe_stop(run));
     remarks.extend(unfinished_test(run));
+    remarks.extend(extension(run));
     remarks
 }
 
@@ -71,6 +72,16 @@ pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
         _ => None,
     });
     panics.take(QUOTED_MAX).collect()
+}
+
+/// Says why the load took much longer than planned.
+fn extension(run: &Facts<'_>) -> Option<String> {
+    let lack = run.events.iter().find_map(|record| match &record.event {
+        Event::LoadExtended(lack) => Some(lack),
+        _ => None,
+    })?;
+    let length = units::duration(run.load().length());
+    Some(format!("the load was extended to {length} for more evidence: {lack}"))
 }
 
 /// Describes the first safe stop, and counts the others.

@@ -273,6 +273,8 @@ pub enum Event {
     },
     /// A harness thread panicked during the run, with this message.
     Panicked(String),
+    /// The load has gone on well past its duration, for lack of this evidence.
+    LoadExtended(String),
     /// A human-readable note. No logic depends on it.
     Note(String),
 }

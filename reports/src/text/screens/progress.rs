@@ -62,6 +62,11 @@ pub fn frozen(at: Micros, nodes: &[NodeId], style: &Style) -> String {
     styled(format!("{}  stopping early, {data}", clock(at)), style)
 }
 
+/// Says why the load goes on: `[  24.1 s]  extending the load  no node accepted a write`.
+pub fn extension(at: Micros, lack: &str, style: &Style) -> String {
+    styled(format!("{}  extending the load  {lack}", clock(at)), style)
+}
+
 /// Describes what the final audit does in a phase. Returns `None` for phases with no step to
 /// report.
 pub fn audit_step(phase: Phase) -> Option<&'static str> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use splitbrain_history::History;
 use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_judge::ongoing::lacks_load;
-use splitbrain_record::EventRecord;
+use splitbrain_record::{Event, EventRecord};
 use tokio::time::{Instant, sleep};
 
 use crate::run::shared::demands::may_write;
@@ -28,6 +28,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// delay.
 const OVERTIME: Duration = Duration::from_secs(1);
 
+/// Most runs need a moment more, which is not worth a note.
+const SILENT: Duration = Duration::from_secs(10);
+
 /// What the load has shown so far.
 struct Evidence {
     service: Service,
@@ -42,6 +45,14 @@ impl Evidence {
         let is_thin =
             lacks_load(events, &history) || serving::lacks_writes(events, &history, workloads);
         Evidence { service, is_thin }
+    }
+
+    /// Says what is still unproven.
+    fn lack(&self) -> String {
+        match &self.service {
+            Service::Unproven(what) => what.clone(),
+            _ => "too few operations had succeeded".to_string(),
+        }
     }
 }
 
@@ -59,6 +70,7 @@ pub(super) async fn await_evidence(
     let proof_limit =
         2 * settle_timeout(&workload.target).max(liveness) + 10 * workload.plan.timeout.duration();
 
+    let mut has_explained = false;
     while may_write(&workload.target)
         && missing_nodes(&workload.cluster, &workload.events).await.is_empty()
     {
@@ -68,7 +80,7 @@ pub(super) async fn await_evidence(
             with_history(workload, move |history| Evidence::collect(&events, history, workloads))
                 .await?;
 
-        let limit = match evidence.service {
+        let limit = match &evidence.service {
             Service::Failed(_) => {
                 sleep(OVERTIME).await;
                 break;
@@ -81,6 +93,11 @@ pub(super) async fn await_evidence(
         };
         if began.elapsed() >= limit || workload.clients.recorder.is_exhausted() {
             break;
+        }
+
+        if began.elapsed() >= SILENT && !has_explained {
+            has_explained = true;
+            workload.events.emit_own(Event::LoadExtended(evidence.lack()));
         }
         sleep(PAUSE.max(4 * look.elapsed())).await;
     }
