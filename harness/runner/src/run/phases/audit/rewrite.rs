@@ -13,7 +13,7 @@ use std::time::Duration;
 use consistency_checker::check::failing_final_state;
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, OpKind, Value};
-use splitbrain_history::{History, Micros, Origin};
+use splitbrain_history::{History, Kind, Micros, Origin};
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::serving::Deadline;
 use splitbrain_record::{Event, KnownBug};
@@ -39,6 +39,9 @@ use crate::suite::stop::is_provable_early;
 
 /// How many extra keys we sample per fault, to cover the writes that it interrupted.
 const KEYS_PER_FAULT: usize = 16;
+
+/// The smallest sample.
+const KEYS_MIN: usize = 32;
 
 /// The sample size after a crash image. It can be small, because a search tests hundreds of images.
 const KEYS_PER_IMAGE: usize = 4;
@@ -84,7 +87,7 @@ pub(super) fn sample_size(plan: &PlannedRun, clients: &Arc<ClientPool>) -> usize
     if plan.image().is_some() {
         return KEYS_PER_IMAGE;
     }
-    (clients.recorder.succeeded() as usize / 20).clamp(32, 1_000)
+    (clients.recorder.succeeded() as usize / 20).clamp(KEYS_MIN, 1_000)
 }
 
 /// Rewrites a sample of the keys, and returns the keys that may have changed.
@@ -96,6 +99,8 @@ pub(super) async fn rewrite_keys(
     let faults = fault_periods(&workload.events);
     let mut writes = match workload.plan.image() {
         Some(_) => writes_after_image(workload, &history),
+        // Each of these adds a new element, so a larger sample would reach no key that a fault has hit.
+        None if history.header.kind == Kind::Set => rewrite::choose(&history, &faults, KEYS_MIN),
         None => rewrite::choose(
             &history,
             &faults,

@@ -7,7 +7,7 @@
 //! always comes from the whole history.
 //!
 //! To avoid disturbing the run, we read the file that the recorder writes anyway, use a
-//! lowest-priority thread, and sleep ten times as long as we work.
+//! lowest-priority thread, and sleep many times as long as we work.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
@@ -32,12 +32,20 @@ use crate::suite::stop::{StopTrigger, is_provable_early};
 /// The minimum sleep between checks. The recorder writes to the file about this often.
 const SLEEP_MIN: Duration = Duration::from_millis(250);
 
-/// How much longer we sleep than check, so that we use at most a tenth of one core.
-const SLEEP_RATIO: u32 = 10;
+/// What the live check may cost.
+struct Allowance {
+    /// How much longer we sleep than check.
+    sleep_ratio: u32,
+    /// The largest history file that we check, in bytes. Checking registers takes three times this much
+    /// memory, and the nodes are on the same machine.
+    file_max: u64,
+}
 
-/// The largest history file that we check, in bytes. Checking registers takes three times this much
-/// memory, and the nodes are on the same machine.
-const FILE_MAX: u64 = 128 << 20;
+/// For a run that must stop at a violation, before the store can repair the damage.
+const URGENT: Allowance = Allowance { sleep_ratio: 10, file_max: 128 << 20 };
+
+/// For any other run, where an early result only saves time. The final check sees everything.
+const OPTIONAL: Allowance = Allowance { sleep_ratio: 50, file_max: 4 << 20 };
 
 /// The lowest thread priority.
 const NICEST: i32 = 19;
@@ -141,8 +149,12 @@ impl Checker {
             if self.events.lock().is_none() || self.check()? {
                 return Ok(());
             }
-            sleep = SLEEP_MIN.max(began.elapsed() * SLEEP_RATIO);
+            sleep = SLEEP_MIN.max(began.elapsed() * self.allowance().sleep_ratio);
         }
+    }
+
+    fn allowance(&self) -> Allowance {
+        if self.wanted.is_some() { URGENT } else { OPTIONAL }
     }
 
     /// Judges the history so far. Returns whether there is nothing more to look for.
@@ -152,10 +164,14 @@ impl Checker {
             // The recorder has not flushed yet.
             return Ok(false);
         }
+        let file_max = self.allowance().file_max;
+        if length > file_max && self.wanted.is_none() {
+            return Ok(true);
+        }
         ensure!(
-            length <= FILE_MAX,
+            length <= file_max,
             "the history grew beyond {} MB, and checking more of it would take memory from the nodes",
-            FILE_MAX >> 20
+            file_max >> 20
         );
 
         let history = read_history(&self.history)?;
@@ -291,8 +307,8 @@ mod tests {
     async fn a_history_that_is_too_large_ends_the_check_with_an_event() {
         let run = Run::with_history(STALE);
         let file = File::options().write(true).open(run.directory.path().join("history"));
-        file.unwrap().set_len(FILE_MAX + 1).unwrap();
-        let check = run.check(None);
+        file.unwrap().set_len(URGENT.file_max + 1).unwrap();
+        let check = run.check(Some(StopTrigger { kind: None, after_effect: false }));
         let ended = check.proven.clone().changed().await;
         ended.expect_err("the thread has ended");
         let Event::LiveCheckFailed(why) = run.only_event() else { panic!("wrong event") };
