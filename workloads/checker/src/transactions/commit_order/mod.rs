@@ -17,7 +17,15 @@
 //! have no cycle (R. Biswas and C. Enea, "On the complexity of checking transactional consistency",
 //! 2019). We only list the dependencies that do not follow from others (L. Møldrup and A.
 //! Pavlogiannis, "AWDIT: an optimal weak database isolation tester", 2025). For n register steps,
-//! this takes O(n^1.5 log n) time, or O(n k log n) for the causal past with k sessions.
+//! this takes O(n^1.5 log n) time, or O(n k log n) for the causal past with k sessions. If k is
+//! large, [`repair`] usually needs far fewer dependencies.
+
+mod repair;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::level::VisibleWriters;
@@ -32,6 +40,9 @@ use crate::support::rows::Rows;
 /// How many vector clock entries we keep in memory (64 MB). With more sessions, we make several
 /// passes.
 const CLOCKS_MAX: usize = 1 << 24;
+
+/// Up to this many sessions, vector clocks cost about as much as a few rounds of [`repair`].
+const FEW_SESSIONS: usize = 256;
 
 /// Checks that transactions overwrite each other in a single order (no G0).
 pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
@@ -390,7 +401,21 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     /// the version that the reader got for the same object. `past` holds the causal order's edges,
     /// which are the wr and session dependencies.
     fn infer_from_past(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
-        let order = topological_order(past);
+        let sessions = self.sessions.count() as usize;
+        if sessions > FEW_SESSIONS {
+            // Very stale reads make repairs slow, so stop at about the cost of the clocks.
+            let work_max = past.len().saturating_mul(sessions) / 2;
+            if let Some(steps) = repair::infer(self, past, work_max)? {
+                return Ok(steps);
+            }
+        }
+        self.infer_with_clocks(past)
+    }
+
+    /// Infers the dependencies from every reader's whole causal past.
+    fn infer_with_clocks(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
+        let order =
+            topological_order(past).expect("cycles of reads and sessions were found before");
         let writes = self.writes_by_object();
 
         // A transaction's causal past is a vector clock with one entry per session. Each pass
@@ -703,28 +728,33 @@ fn find_cycle(
     Some(Paths { sessions, steps_from }.short_cycle(component[0], transactions.budget))
 }
 
-/// Sorts an acyclic graph topologically (A. Kahn, 1962).
-fn topological_order(steps: &Rows<Step>) -> Vec<Node> {
+/// Sorts a graph topologically (A. Kahn, 1962), preferring the transaction that was invoked first.
+/// Returns `None` if there is a cycle.
+fn topological_order(steps: &Rows<Step>) -> Option<Vec<Node>> {
     let nodes = 0..steps.len() as Node;
     let mut predecessors_left = vec![0_u32; steps.len()];
     for step in nodes.clone().flat_map(|node| steps.get(node)) {
         predecessors_left[step.to as usize] += 1;
     }
 
-    // The part of `order` from `done` on is the queue.
-    let mut order: Vec<Node> =
-        nodes.filter(|node| predecessors_left[*node as usize] == 0).collect();
-    let mut done = 0;
-    while let Some(node) = order.get(done).copied() {
-        done += 1;
-        for step in steps.get(node) {
-            predecessors_left[step.to as usize] -= 1;
-            if predecessors_left[step.to as usize] == 0 {
-                order.push(step.to);
+    let mut order = Vec::with_capacity(steps.len());
+    // Only the transactions up to `newest` enter the heap, which keeps it small.
+    let mut ready = BinaryHeap::new();
+    for newest in nodes {
+        if predecessors_left[newest as usize] == 0 {
+            ready.push(Reverse(newest));
+        }
+
+        while let Some(Reverse(node)) = ready.pop() {
+            order.push(node);
+            for step in steps.get(node) {
+                predecessors_left[step.to as usize] -= 1;
+                if predecessors_left[step.to as usize] == 0 && step.to <= newest {
+                    ready.push(Reverse(step.to));
+                }
             }
         }
     }
 
-    assert_eq!(order.len(), steps.len(), "cycles of reads and sessions were found before");
-    order
+    (order.len() == steps.len()).then_some(order)
 }
