@@ -16,6 +16,10 @@ use super::trail::{Conflict, Reason, Trail};
 use super::{OrderSearch, Refutation};
 use crate::support::rows::Rows;
 
+/// A long history has conflicts all along its length, even if each is easy. So it gets
+/// [`Effort::conflicts`] for each stretch of this many versions, before we pay for pruning it all.
+const SLOTS_PER_STRETCH: usize = 25_000;
+
 /// How much effort to spend on one round of pruning and search.
 #[derive(Clone, Copy)]
 pub(super) struct Effort {
@@ -82,7 +86,8 @@ impl Solver<'_> {
     /// Alternates between pruning and searching, doubling the effort each time.
     fn run(&mut self, first: Effort) -> Result<(), Stop> {
         let mut distance = first.pairs / self.polygraph.slot_count().max(1);
-        let mut conflicts = first.conflicts;
+        let stretches = self.polygraph.slot_count().div_ceil(SLOTS_PER_STRETCH).max(1);
+        let mut conflicts = first.conflicts.saturating_mul(stretches);
 
         loop {
             while distance > 0 && self.prune(distance)? {}
@@ -216,7 +221,9 @@ impl Solver<'_> {
             }
             for pair in violated {
                 self.assign_if_forced(pair)?;
-                if self.is_violated(pair) {
+                // A conflict may just have undone a known pair. As a guess, it could be reversed,
+                // so it waits for the next round.
+                if self.is_violated(pair) && !self.polygraph.is_known(pair.earlier) {
                     self.trail.assign(pair, Reason::Decision)?;
                 }
             }
