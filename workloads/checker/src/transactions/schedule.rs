@@ -200,10 +200,24 @@ impl Scheduler<'_, '_> {
 
         let next = self.by_end.first(0).expect("a transaction is left");
         self.schedule.is_serial = false;
+        self.force_unanswered_writers(next);
         self.execute(next);
 
         frontier.length = self.schedule.order.len();
         self.dead.clear();
+    }
+
+    /// Executes the remaining transactions without a response that `reader` read from. They never
+    /// complete, so they would otherwise remain until the end, and be tried at every dead end.
+    fn force_unanswered_writers(&mut self, reader: Node) {
+        let txns = self.transactions;
+        for version in txns.reads.get(reader) {
+            if let Some(writer) = self.remaining_writer(*version, reader)
+                && txns.ends[writer as usize] == NEVER
+            {
+                self.execute(writer);
+            }
+        }
     }
 
     /// Returns `node` if it can be executed now, or else one of its prerequisites that can.
