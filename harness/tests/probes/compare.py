@@ -143,10 +143,12 @@ def write_compose_file():
     """The containers use the Python of this machine, so they need no image of their own."""
     others = ",".join(f"n{other}=n{other}:7000" for other in NODES[1:])
     volumes = [f"{path}:{path}:ro" for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
+    shell("mkdir shared; cp node.py shared")
+    volumes.append(f"{HERE}/shared:/shared")
     services = {}
     for number in NODES:
         command = f"/usr/bin/python3 /shared/node.py n{number} /shared 0.0.0.0:80 0.0.0.0:7000 {others}"
-        services[f"n{number}"] = {"image": "etcd-example", "command": command, "volumes": [*volumes, f"{HERE}:/shared"]}
+        services[f"n{number}"] = {"image": "etcd-example", "command": command, "volumes": volumes}
 
     Path("probes.yaml").write_text(json.dumps({"services": services}))
     return {"compose": "probes.yaml", "containers": list(services), "client-port": 80}
@@ -188,17 +190,26 @@ def events():
     return "".join(path.read_text() for path in Path("runs").glob("*-probes/probes/events.jsonl"))
 
 
+def in_shared(network, line):
+    """Runs a command in the nodes' shared directory. A Compose run has its own copy, which only its containers see."""
+    if network != "compose":
+        return subprocess.run(["sh", "-c", line], capture_output=True)
+    in_n1 = 'docker exec --workdir /shared "$(docker ps -qf name=-n1$)" /usr/bin/sh -c "PATH=/usr/bin; $0"'
+    return subprocess.run(["sh", "-c", in_n1, line], capture_output=True)
+
+
 def probe_harness(network, splitbrain):
     write_suite(network)
     harness = subprocess.Popen([splitbrain, "run", "suite.yaml", "--quiet"])
     try:
         await_condition(lambda: '"phase":"load"' in events(), harness)
-        Path("loaded").touch()
+        in_shared(network, "touch loaded").check_returncode()
         await_condition(lambda: events().count('"step":"in-force"') == len(faults_of(network)), harness)
-        Path("active").touch()
+        in_shared(network, "touch active").check_returncode()
         await_condition(lambda: events().count('"step":"healed"') == len(faults_of(network)), harness)
-        Path("healed").touch()
-        await_condition(Path("results").exists, harness)
+        in_shared(network, "touch healed").check_returncode()
+        await_condition(lambda: in_shared(network, "test -e results").returncode == 0, harness)
+        Path("results").write_bytes(in_shared(network, "cat results").stdout)
     finally:
         harness.send_signal(signal.SIGINT)
         harness.wait()
