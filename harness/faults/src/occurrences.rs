@@ -22,7 +22,7 @@ use splitbrain_results::logs;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::Subscription;
 use splitbrain_testbed::network::HeldReply;
-use splitbrain_testbed::status::ClusterStatus;
+use splitbrain_testbed::status::{ClusterStatus, QuickPolling};
 use splitbrain_testbed::{HeldCall, LogPosition};
 use tokio::sync::{mpsc, watch};
 
@@ -173,7 +173,11 @@ impl Counter {
 
 /// The source of one kind of event, with the state needed to tell new events from old ones.
 enum Observer {
-    Status { updates: watch::Receiver<ClusterStatus>, known: KnownRoles },
+    Status {
+        updates: watch::Receiver<ClusterStatus>,
+        known: KnownRoles,
+        _quick: Option<QuickPolling>,
+    },
     Logs(BTreeMap<NodeId, LogPosition>),
     Bytes(BTreeMap<NodeId, u64>),
     Faults(FaultObserver),
@@ -220,7 +224,7 @@ impl Observer {
                 let mut updates = injector.status.clone();
                 let mut known = KnownRoles::default();
                 known.update(&updates.borrow_and_update(), event);
-                Observer::Status { updates, known }
+                Observer::Status { updates, known, _quick: injector.testbed.poll_quickly() }
             }
         })
     }
@@ -450,7 +454,7 @@ impl<'a> Occurrences<'a> {
     async fn observe(&mut self) -> Option<()> {
         let clock = self.injector.clock;
         match &mut self.observer {
-            Observer::Status { updates, known } => {
+            Observer::Status { updates, known, .. } => {
                 updates.changed().await.ok()?;
                 let changes = known.update(&updates.borrow_and_update(), self.awaited.event);
                 for (node, what) in changes {

@@ -20,7 +20,7 @@ use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 use crate::Skip;
 
-/// How often we poll a condition. We have to poll, because the write counters don't notify us.
+/// How often we count the writes while a condition lacks some. The counters don't notify us.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Counts of acknowledged writes.
@@ -143,7 +143,9 @@ impl<'a> Wait<'a> {
             tokio::time::sleep(delay.duration()).await;
         }
 
+        let mut status = self.injector.status.clone();
         loop {
+            status.mark_unchanged();
             let WriteCounts { all, by_victims } = self.missing_writes();
             let missing_now = all.saturating_add(by_victims);
             if missing_now == 0 && self.roles_hold() {
@@ -155,7 +157,9 @@ impl<'a> Wait<'a> {
             if !matches!(self.stage, Stage::State { missing, .. } if missing == missing_now) {
                 self.stage = Stage::State { missing: missing_now, since: Instant::now() };
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            if missing_now > 0 || status.changed().await.is_err() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
         }
     }
 

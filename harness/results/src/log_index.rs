@@ -1,8 +1,8 @@
 //! Timestamps the nodes' log lines as they arrive, whatever their format, and merges the logs by
 //! time.
 //!
-//! The reaper writes the log files, so that a slow harness never blocks a node. A thread records
-//! each file's growth in `log-index.txt`, with the time in microseconds and the new length:
+//! The reaper writes the log files, so that a slow harness never blocks a node. A thread waits for
+//! a file to grow, and records the time in microseconds and the new length in `log-index.txt`:
 //!
 //! ```text
 //! log-index 1
@@ -14,13 +14,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _};
 use std::ops::RangeInclusive;
-use std::path::Path;
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::os::fd::{AsFd as _, BorrowedFd};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::thread;
 
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use splitbrain_disk::is_zeros;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -31,16 +33,18 @@ use super::nofollow::{self, Access};
 
 const HEADER: &str = "log-index 1";
 
-/// How often we check the logs. This also limits how accurate a line's timestamp is.
-const INTERVAL: Duration = Duration::from_millis(20);
+/// The shortest time between two looks at the logs. This also limits how accurate a line's timestamp
+/// is.
+const PAUSE_MS: u8 = 20;
 
 /// Lines longer than this are split.
 const LINE_MAX: u64 = 64 << 10;
 
 /// Writes the index until it is dropped.
 pub struct Indexer {
-    stop: mpsc::Sender<()>,
-    thread: Option<JoinHandle<io::Result<()>>>,
+    /// Closing this pipe stops the thread.
+    stop: Option<PipeWriter>,
+    result: mpsc::Receiver<io::Result<()>>,
 }
 
 impl Indexer {
@@ -51,50 +55,102 @@ impl Indexer {
         now: impl Fn() -> Micros + Send + 'static,
     ) -> io::Result<Indexer> {
         nofollow::write(&run.log_index(), format!("{HEADER}\n"))?;
-        let mut index = nofollow::open(&run.log_index(), Access::Append)?;
+        let index = nofollow::open(&run.log_index(), Access::Append)?;
         let logs = nodes.iter().flat_map(|node| {
-            LOGS.map(|log| (format!("{node} {log}"), run.node(*node).join(log), 0))
+            LOGS.map(|log| Log {
+                name: format!("{node} {log}"),
+                path: run.node(*node).join(log),
+                length: 0,
+            })
         });
-        let mut logs: Vec<_> = logs.into_iter().collect();
 
-        let (stop, stopped) = mpsc::channel();
-        let thread = thread::Builder::new().name("log-index".into()).spawn(move || {
-            loop {
-                let is_last = stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout);
-                let at = now().0;
+        let (stopped, stop) = io::pipe()?;
+        let changes = watch_directories(run, nodes).ok();
+        let mut follower = Follower { index, logs: logs.collect(), changes, stopped };
 
-                let mut grown = Vec::new();
-                for (name, path, length) in &mut logs {
-                    if let Ok(file) = path.metadata()
-                        && file.len() > *length
-                    {
-                        *length = file.len();
-                        grown.push((file.modified().ok(), format!("{at} {name} {length}\n")));
-                    }
-                }
-                grown.sort();
-                index.write_all(
-                    grown.into_iter().map(|(_, entry)| entry).collect::<String>().as_bytes(),
-                )?;
-
-                if is_last {
-                    return Ok(());
-                }
-            }
-        })?;
-        Ok(Indexer { stop, thread: Some(thread) })
+        // Closing an inotify instance takes milliseconds, so we wait for the result and not for the
+        // thread.
+        let (sender, result) = mpsc::channel();
+        let follow = move || sender.send(follower.run(now)).ok();
+        thread::Builder::new().name("log-index".into()).spawn(follow)?;
+        Ok(Indexer { stop: Some(stop), result })
     }
 }
 
 impl Drop for Indexer {
     fn drop(&mut self) {
-        self.stop.send(()).ok();
-        if let Some(Ok(Err(error))) = self.thread.take().map(JoinHandle::join) {
+        drop(self.stop.take());
+        if let Ok(Err(error)) = self.result.recv() {
             tracing::warn!(
                 "cannot write the log index, so `splitbrain logs` will be incomplete: {error}"
             );
         }
     }
+}
+
+fn watch_directories(run: &RunDirectory, nodes: &[NodeId]) -> nix::Result<Inotify> {
+    let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
+    for node in nodes {
+        inotify.add_watch(&run.node(*node), AddWatchFlags::IN_MODIFY)?;
+    }
+    Ok(inotify)
+}
+
+struct Log {
+    /// The node and the file, as the index has them.
+    name: String,
+    path: PathBuf,
+    /// The length in the file's latest entry.
+    length: u64,
+}
+
+/// The indexing thread's state.
+struct Follower {
+    index: File,
+    logs: Vec<Log>,
+    /// `None` if the user has run out of inotify instances. We then look after every pause.
+    changes: Option<Inotify>,
+    stopped: PipeReader,
+}
+
+impl Follower {
+    fn run(&mut self, now: impl Fn() -> Micros) -> io::Result<()> {
+        loop {
+            self.record_growth(now())?;
+            if await_readable(&[self.stopped.as_fd()], PAUSE_MS.into()) {
+                return self.record_growth(now());
+            }
+
+            if let Some(changes) = &self.changes {
+                await_readable(&[changes.as_fd(), self.stopped.as_fd()], PollTimeout::NONE);
+                // We look at all logs anyway. Events that are left over only cause another look.
+                changes.read_events().ok();
+            }
+        }
+    }
+
+    fn record_growth(&mut self, Micros(at): Micros) -> io::Result<()> {
+        let mut grown = Vec::new();
+        for Log { name, path, length } in &mut self.logs {
+            if let Ok(file) = path.metadata()
+                && file.len() > *length
+            {
+                *length = file.len();
+                grown.push((file.modified().ok(), format!("{at} {name} {length}\n")));
+            }
+        }
+
+        grown.sort();
+        let entries: String = grown.into_iter().map(|(_, entry)| entry).collect();
+        self.index.write_all(entries.as_bytes())
+    }
+}
+
+/// Returns whether one of `sources` had data or was closed in time.
+fn await_readable(sources: &[BorrowedFd<'_>], timeout: PollTimeout) -> bool {
+    let mut polled: Vec<_> =
+        sources.iter().map(|source| PollFd::new(*source, PollFlags::POLLIN)).collect();
+    poll(&mut polled, timeout).is_ok_and(|ready| ready > 0)
 }
 
 /// Calls `visit` with each line that `nodes` logged during `period`, in time order and without the
@@ -187,9 +243,29 @@ impl LogReader {
 mod tests {
     use std::fs;
     use std::os::unix::fs::FileExt as _;
+    use std::time::{Duration, Instant};
 
     use super::*;
     use crate::directory::SuiteDirectory;
+
+    #[test]
+    fn a_log_is_indexed_whenever_it_grows() {
+        let suite = tempfile::tempdir().unwrap();
+        let run = SuiteDirectory::at(suite.path()).run("run");
+        run.create(1).unwrap();
+        let _indexer = Indexer::start(&run, &[NodeId(1)], || Micros(7)).unwrap();
+
+        let mut log = File::create(run.node(NodeId(1)).join(LOGS[0])).unwrap();
+        let deadline = Instant::now() + Duration::from_secs(60);
+        for length in [4, 8, 12] {
+            log.write_all(b"one\n").unwrap();
+            let entry = format!("7 n1 stdout.log {length}\n");
+            while !fs::read_to_string(run.log_index()).unwrap().ends_with(&entry) {
+                assert!(Instant::now() < deadline, "the index lacks {entry}");
+                thread::sleep(Duration::from_millis(1));
+            }
+        }
+    }
 
     #[test]
     fn lines_after_a_gap_keep_their_times() {

@@ -19,7 +19,8 @@ const BYTES_MIN: u64 = 24 << 20;
 /// The minimum number of free inodes.
 const INODES_MIN: u64 = 16;
 
-const INTERVAL: Duration = Duration::from_millis(25);
+/// We assume that the nodes write no more bytes per second than this.
+const FILL_RATE_MAX: f64 = 4e9;
 
 /// Returns an error if there is too little space to start a run with `nodes` nodes.
 pub fn require_for_start(folder: &Path, nodes: u16) -> anyhow::Result<()> {
@@ -31,14 +32,15 @@ pub fn require_to_continue(folder: &Path) -> anyhow::Result<()> {
     require(folder, BYTES_MIN)
 }
 
-/// Calls a free space check repeatedly until it fails, and returns the error.
-pub async fn poll(check: impl Fn() -> anyhow::Result<()>) -> anyhow::Error {
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        if let Err(error) = check() {
-            return error;
-        }
-    }
+/// Returns the shortest time in which writes could use up the space that a run needs to continue.
+pub fn time_to_fill(folder: &Path) -> Duration {
+    let Ok(stats) = statvfs(folder) else { return Duration::MAX };
+    let spare_bytes = (stats.blocks_available() * stats.fragment_size()).saturating_sub(BYTES_MIN);
+
+    // Count a new file as one block, so that a shortage of inodes shortens the time too.
+    let for_inodes = stats.files_available().saturating_mul(stats.fragment_size());
+    let spare = if stats.files() > 0 { spare_bytes.min(for_inodes) } else { spare_bytes };
+    Duration::from_secs_f64(spare as f64 / FILL_RATE_MAX)
 }
 
 fn require(folder: &Path, needed: u64) -> anyhow::Result<()> {

@@ -24,7 +24,7 @@ use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program};
 use super::layout::Layout;
 use super::network::Links;
-use super::status::ClusterStatus;
+use super::status::{ClusterStatus, QuickPolling};
 use crate::linux::process_table::ProcessStat;
 use crate::linux::process_table::ProcessTable;
 
@@ -194,6 +194,11 @@ pub trait Testbed: Send + Sync {
 
     /// Returns a status in which no sample is older than this call.
     async fn fresh_status(&self) -> ClusterStatus;
+
+    /// Polls the status more often until the result is dropped. Returns `None` if nothing polls it.
+    fn poll_quickly(&self) -> Option<QuickPolling> {
+        None
+    }
 
     /// Waits until the other nodes have a stable leader, and have all applied everything that is
     /// committed.

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use splitbrain_record::Event;
 use splitbrain_results::secret;
 
-use super::clock::micros;
+use super::clock::{micros, tick};
 use super::events::EventLog;
 
 /// How often we run the checks.
@@ -69,6 +69,6 @@ pub(crate) async fn poll(check: impl Fn() -> anyhow::Result<()>) -> anyhow::Erro
         if let Err(error) = check() {
             return error;
         }
-        tokio::time::sleep(INTERVAL).await;
+        tick(INTERVAL).await;
     }
 }

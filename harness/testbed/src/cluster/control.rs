@@ -29,7 +29,7 @@ use crate::interface::Restoration;
 use crate::interface::{NodeChange, Testbed};
 use crate::layout::Layout;
 use crate::network::Links;
-use crate::status::ClusterStatus;
+use crate::status::{ClusterStatus, QuickPolling};
 
 /// How long to wait for an exit that a fault has already set in motion.
 pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);
@@ -47,7 +47,10 @@ impl Testbed for Cluster {
     }
 
     fn begin_fault(&self) {
-        self.with_services().for_each(|cluster| cluster.exits.expected().begin_fault());
+        for cluster in self.with_services() {
+            cluster.exits.expected().begin_fault();
+            cluster.poller.end_calm();
+        }
     }
 
     fn end_fault(&self, backoff: Duration) {
@@ -121,6 +124,10 @@ impl Testbed for Cluster {
 
     async fn fresh_status(&self) -> ClusterStatus {
         self.poller.fresh().await
+    }
+
+    fn poll_quickly(&self) -> Option<QuickPolling> {
+        Some(self.poller.poll_quickly())
     }
 
     /// Waits until the other nodes have applied all committed entries, so that `node` can safely

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::ExitCause;
 use splitbrain_targets::AllowedExit;
+use tokio::sync::watch;
 
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
@@ -61,7 +62,7 @@ pub(super) struct ExpectedExits {
     /// The time until which healed faults still allow declared exits.
     allowed_until: Option<Instant>,
     /// The nodes that are down after a declared exit, or after a safe stop that outlasted its fault.
-    to_restart: BTreeSet<NodeId>,
+    to_restart: watch::Sender<BTreeSet<NodeId>>,
     /// The nodes that the harness killed or stopped. The code that took them down also restarts
     /// them.
     kept_down: BTreeSet<NodeId>,
@@ -98,7 +99,7 @@ impl ExpectedExits {
     /// Notes that a node's main process has started.
     pub(super) fn started(&mut self, node: NodeId, pid: u32) {
         self.latest.insert(node, pid);
-        self.to_restart.remove(&node);
+        self.to_restart.send_if_modified(|nodes| nodes.remove(&node));
         self.safe_stops.remove(&node);
         self.kept_down.remove(&node);
         if self.nodes.contains(&node) {
@@ -115,7 +116,7 @@ impl ExpectedExits {
             victim.until.get_or_insert(Instant::now() + AFTER_HEAL);
         }
         if self.safe_stops.contains_key(&node) {
-            self.to_restart.insert(node);
+            self.to_restart.send_if_modified(|nodes| nodes.insert(node));
         }
     }
 
@@ -166,7 +167,12 @@ impl ExpectedExits {
 
     /// Returns whether a node is down after an allowed exit, and no fault will restart it.
     pub(super) fn needs_restart(&self, node: NodeId) -> bool {
-        self.to_restart.contains(&node) && !self.kept_down.contains(&node)
+        self.to_restart.borrow().contains(&node) && !self.kept_down.contains(&node)
+    }
+
+    /// Returns a receiver for the nodes that are down after an allowed exit.
+    pub(super) fn watch_restarts(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.to_restart.subscribe()
     }
 
     /// Blames an exit on the fault if we expected it.
@@ -196,7 +202,7 @@ impl ExpectedExits {
             return exit;
         }
         if exit.purpose == Purpose::Node(node) {
-            self.to_restart.insert(node);
+            self.to_restart.send_if_modified(|nodes| nodes.insert(node));
         }
         Exit { cause: ExitCause::Fault, ..exit }
     }
@@ -216,7 +222,7 @@ impl ExpectedExits {
         self.safe_stops.insert(node, status);
         // As long as the disk is failing, the restart is left to the heal.
         if !self.nodes.contains(&node) {
-            self.to_restart.insert(node);
+            self.to_restart.send_if_modified(|nodes| nodes.insert(node));
         }
     }
 

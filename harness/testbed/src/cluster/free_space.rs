@@ -2,14 +2,20 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use anyhow::anyhow;
 use splitbrain_record::Event;
 use splitbrain_results::{secret, space};
 
 use super::Cluster;
+use crate::clock::tick;
 use crate::events::EventLog;
 use crate::linux::sandbox;
+
+/// The time between two checks of a disk that could fill up soon, and of any other disk.
+const INTERVAL_WHEN_TIGHT: Duration = Duration::from_millis(20);
+const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Remembers whether the disk was ever full, because a node may exit as a result even after space
 /// is freed.
@@ -37,11 +43,22 @@ impl FreeSpace {
         }
         self.first_error.get().map_or(Ok(()), |message| Err(anyhow!("{message}")))
     }
+
+    fn interval(&self) -> Duration {
+        // A sandbox also has small file systems in memory.
+        let is_tight = sandbox::is_entered() || space::time_to_fill(&self.directory) < INTERVAL;
+        if is_tight { INTERVAL_WHEN_TIGHT } else { INTERVAL }
+    }
 }
 
 impl Cluster {
     /// Waits until the results disk is nearly full, and returns the error to report.
     pub async fn runs_out_of_space(&self) -> anyhow::Error {
-        space::poll(|| self.exits.space.check()).await
+        loop {
+            tick(self.exits.space.interval()).await;
+            if let Err(error) = self.exits.space.check() {
+                return error;
+            }
+        }
     }
 }

@@ -276,6 +276,9 @@ impl Cluster {
     /// If the host, the driver or the proxies failed during the run. The run then tells us nothing
     /// about the store.
     pub async fn stop(&self) -> anyhow::Result<()> {
+        // The disk may have filled up since the last tick. If so, this records it.
+        self.exits.space.check().ok();
+
         // We run every step even after an error, and return the first error. The services stop
         // last, so that no node complains that they are gone.
         let mut result = Ok(());

@@ -32,7 +32,10 @@ impl Cluster {
     }
 
     async fn supervise_node(&self, node: NodeId) -> anyhow::Error {
+        let mut down = self.exits.expected().watch_restarts();
         loop {
+            down.wait_for(|nodes| nodes.contains(&node)).await.ok();
+            // The node stays in that set if a fault keeps it down, or if its restart fails.
             sleep(POLL_INTERVAL).await;
             if !self.exits.expected().needs_restart(node) {
                 continue;

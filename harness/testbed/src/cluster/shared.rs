@@ -22,6 +22,7 @@ use tokio::task::spawn_blocking;
 use super::local_commands::Executions;
 use crate::assertions::files::NodeTails;
 use crate::assertions::{Assertions, Writer};
+use crate::clock::tick;
 use crate::events::EventLog;
 use crate::host::{NodeFile, NodeFiles};
 use crate::network::relays::Relays;
@@ -137,7 +138,7 @@ impl Shared {
     /// Reads the nodes' assertions as they are written. Stopping the cluster reads the rest.
     pub async fn watch_assertions(&self) -> Infallible {
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tick(INTERVAL).await;
             self.read_assertions(false).await;
         }
     }

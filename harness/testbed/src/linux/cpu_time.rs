@@ -19,7 +19,7 @@ pub struct CpuTime {
 impl CpuTime {
     /// Reads the counters; `None` if `/proc` is unreadable.
     pub fn now() -> Option<CpuTime> {
-        let ours = ProcessTable::read()
+        let ours = ProcessTable::read_below(std::process::id())
             .family(std::process::id())
             .iter()
             .map(|process| process.ticks)

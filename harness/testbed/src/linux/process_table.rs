@@ -4,16 +4,19 @@
 //! example, a start script may fork a daemon, which calls setsid(2) and is orphaned. The daemon
 //! still has the node's directory in `SPLITBRAIN_FOLDER`, so we know which node it belongs to.
 //!
-//! Reading the table takes a few milliseconds on a busy machine, so we never do it on a hot path.
+//! Reading the table takes a few milliseconds on a busy machine, so code that runs often reads only
+//! the part below one process.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::net::{SocketAddr, UdpSocket};
+use std::os::unix::fs::DirEntryExt as _;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use procfs::net::TcpState;
 use procfs::process::{MMPermissions, MMapPath, Process, Status};
 
@@ -239,27 +242,42 @@ impl ProcessTable {
         }
     }
 
-    /// Reads a partial table that includes at least a reaper and its descendants, for callers that
-    /// poll often. `foreign` remembers the other PIDs between calls, so that we don't read them
-    /// again.
-    pub(crate) fn read_below(reaper: u32, foreign: &mut BTreeSet<u32>) -> ProcessTable {
+    /// Reads a partial table that includes at least `ancestor` and its descendants.
+    ///
+    /// A process that is no descendant can never become one, so we remember it and don't read it
+    /// again. The inode of its `/proc` directory tells it from a later process with the same PID.
+    pub(crate) fn read_below(ancestor: u32) -> ProcessTable {
+        /// For each ancestor, the inodes of the unrelated processes, by PID.
+        static UNRELATED: Mutex<BTreeMap<u32, BTreeMap<u32, u64>>> = Mutex::new(BTreeMap::new());
+
+        let known = UNRELATED.lock().get(&ancestor).cloned().unwrap_or_default();
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        let known = std::mem::take(foreign);
+        let listed = entries
+            .filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.ino())));
+        let (mut unrelated, others): (BTreeMap<u32, u64>, BTreeMap<u32, u64>) =
+            listed.partition(|(pid, inode)| known.get(pid) == Some(inode));
 
         let mut processes = Vec::new();
-        for pid in pids {
-            if known.contains(&pid) {
-                foreign.insert(pid);
-            } else if let Some(process) = ProcessStat::read(pid) {
-                let has_foreign_parent = process.parent == 0 || known.contains(&process.parent);
-                if has_foreign_parent && pid != reaper {
-                    foreign.insert(pid);
-                }
+        for (pid, inode) in others {
+            let Some(process) = ProcessStat::read(pid) else { continue };
+            let has_unrelated_parent =
+                process.parent == 0 || unrelated.contains_key(&process.parent);
+            if has_unrelated_parent && pid != ancestor {
+                unrelated.insert(pid, inode);
+            } else {
                 processes.push(process);
             }
         }
+
+        // If procfs can't allocate a directory's inode, it lists the number 1.
+        unrelated.retain(|_, inode| *inode > 1);
+        UNRELATED.lock().insert(ancestor, unrelated);
         ProcessTable { processes }
+    }
+
+    /// Reads a table that includes at least the processes of `root`.
+    pub(crate) fn read_for(root: &Root) -> ProcessTable {
+        root.reaper.map_or_else(ProcessTable::read, ProcessTable::read_below)
     }
 
     /// Returns a process, the members of its process group and their descendants, sorted by ID.
@@ -331,6 +349,19 @@ mod tests {
         let port = wildcard.local_addr().unwrap().port();
         assert_eq!(pid_at([127, 0, 0, 1], port), Some(std::process::id()));
         assert_eq!(pid_at([203, 0, 113, 9], port), None, "that is another machine");
+    }
+
+    #[test]
+    fn a_partial_table_finds_a_new_child_and_omits_unrelated_processes() {
+        let own = std::process::id();
+        ProcessTable::read_below(own);
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let table = ProcessTable::read_below(own);
+        child.kill().unwrap();
+        child.wait().unwrap();
+
+        assert!(table.children(own).any(|process| process.pid == child.id()));
+        assert!(table.processes.iter().all(|process| process.pid != 1 || own == 1));
     }
 
     #[test]

@@ -260,7 +260,7 @@ impl Process {
 
     /// Returns the process and everything it started, including daemons.
     pub fn family(&self) -> Vec<ProcessStat> {
-        self.family_in(&ProcessTable::read())
+        self.family_in(&ProcessTable::read_for(&self.root))
     }
 
     pub(crate) fn family_in(&self, table: &ProcessTable) -> Vec<ProcessStat> {

@@ -318,7 +318,7 @@ impl Supervisor {
             Signal::try_from(stop.signal).map_err(|_| anyhow!("no signal {}", stop.signal))?;
         let child =
             self.children.get_mut(&pid).with_context(|| format!("process {pid} is gone"))?;
-        end_wrappers(&ProcessTable::read(), pid, signal);
+        end_wrappers(&ProcessTable::read_for(&child.root), pid, signal);
         child.stop = Some((stop, Instant::now()));
         signal_group(pid, signal)
     }
@@ -518,7 +518,7 @@ fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
 
 /// Signals all of a node's live processes, and returns how many there were.
 fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
-    let mut living = ProcessTable::read().node(root, started);
+    let mut living = ProcessTable::read_for(root).node(root, started);
     living.retain(|process| !process.is_dead());
 
     // Once PIDs have wrapped around, a child may precede its parent. If the root saw a child die,

@@ -23,7 +23,7 @@ use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_record::Role;
 
 use self::claims::Claims;
-pub use self::poller::Polling;
+pub use self::poller::{Polling, QuickPolling};
 use splitbrain_targets::{GroupId, NodeStatus, Position, Replica};
 
 pub use owners::Owners;

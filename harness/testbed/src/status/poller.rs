@@ -22,33 +22,59 @@ use super::invariants::InvariantTracker;
 use super::lag::LagTracker;
 use super::response_times::ResponseTimes;
 use super::{ClusterStatus, Owners, StatusSample};
+use crate::clock::next_tick;
 use crate::events::EventLog;
 
 /// The time between two samples from a node. Ten samples fit into the shortest election timeout
 /// that works on a busy machine.
 pub(super) const INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often we poll the nodes.
+/// The time between two samples when nothing needs exact times.
+const SLOW_INTERVAL: Duration = Duration::from_millis(150);
+
+/// How often we poll the nodes while nobody holds a [`QuickPolling`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Polling {
-    /// A fault is triggered by a role change, so we must see the change quickly.
-    Fast,
     /// Often enough for a report's measurements.
     #[default]
     Normal,
+    /// No fault is planned: slow while the cluster is ready, and otherwise normal. A fault that
+    /// starts anyway, as from the prompt, makes it normal for good.
+    Calm,
     /// Nothing depends on exact times. In a search, frequent polls would cost as much as the load.
     Slow,
 }
 
-impl Polling {
-    /// Returns how long to pause after a request that took `took`. In fast mode, we give a slow
-    /// node as much rest as its response took, up to the normal interval.
-    fn pause(self, took: Duration) -> Duration {
-        match self {
-            Polling::Fast => took.clamp(INTERVAL / 5, INTERVAL),
-            Polling::Normal => INTERVAL,
-            Polling::Slow => INTERVAL * 3,
+/// Makes us poll up to five times as often, until it is dropped. A fault holds one while it waits
+/// for a role change.
+#[derive(Debug)]
+pub struct QuickPolling {
+    _holder: watch::Receiver<()>,
+}
+
+/// Decides when to poll a node next.
+#[derive(Clone, Default)]
+struct Pace {
+    polling: Arc<Mutex<Polling>>,
+    /// Has one receiver for each [`QuickPolling`].
+    quick: watch::Sender<()>,
+}
+
+impl Pace {
+    /// Returns when to send the next request, after one that took `took` and ended at `now`.
+    fn next_poll(&self, now: Instant, took: Duration, status: &ClusterStatus) -> Instant {
+        // Give a slow node as much rest as its response took, up to the normal interval.
+        if self.quick.receiver_count() > 0 {
+            return now + took.clamp(INTERVAL / 5, INTERVAL);
         }
+
+        let interval = match *self.polling.lock() {
+            Polling::Calm if status.is_ready() => SLOW_INTERVAL,
+            Polling::Calm | Polling::Normal => INTERVAL,
+            Polling::Slow => SLOW_INTERVAL,
+        };
+        // Even a node that responds just before a tick gets some rest.
+        next_tick(now + interval / 2, interval)
     }
 }
 
@@ -64,14 +90,15 @@ pub(crate) struct StatusPoller {
     refresh: watch::Sender<()>,
     /// One task per node, so that a paused node doesn't delay the other nodes' samples.
     tasks: tokio::sync::Mutex<JoinSet<()>>,
-    polling: Polling,
+    pace: Pace,
     /// The timeout for one request.
     timeout: Duration,
 }
 
 impl StatusPoller {
     pub(crate) fn new(polling: Polling, timeout: Duration) -> StatusPoller {
-        StatusPoller { polling, timeout, ..StatusPoller::default() }
+        let pace = Pace { polling: Arc::new(Mutex::new(polling)), ..Pace::default() };
+        StatusPoller { pace, timeout, ..StatusPoller::default() }
     }
 
     /// Starts a polling task for each member and spare. For a sharded store, one more task polls
@@ -109,7 +136,7 @@ impl StatusPoller {
                 last_replicas: None,
             };
             let refresh = self.refresh.subscribe();
-            tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, self.polling));
+            tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, self.pace.clone()));
         }
     }
 
@@ -137,6 +164,22 @@ impl StatusPoller {
     /// Polls all nodes without waiting for their next turn.
     pub(crate) fn poll_now(&self) {
         self.refresh.send_replace(());
+    }
+
+    /// Ends [`Polling::Calm`], because a fault is starting.
+    pub(crate) fn end_calm(&self) {
+        let mut polling = self.pace.polling.lock();
+        if *polling == Polling::Calm {
+            *polling = Polling::Normal;
+            self.poll_now();
+        }
+    }
+
+    /// Polls all nodes now, and then quickly until the result is dropped.
+    pub(crate) fn poll_quickly(&self) -> QuickPolling {
+        let quick = QuickPolling { _holder: self.pace.quick.subscribe() };
+        self.poll_now();
+        quick
     }
 
     /// Polls all nodes at once, and returns a status in which no sample is older than this call.
@@ -194,7 +237,7 @@ impl NodePoller {
         target: Arc<Target>,
         topology: Arc<Topology>,
         mut refresh: watch::Receiver<()>,
-        polling: Polling,
+        pace: Pace,
     ) {
         let timeout = target.description().timeouts().status;
         loop {
@@ -209,8 +252,8 @@ impl NodePoller {
             self.publish(answer, asked, asked_at);
 
             if !self.invariants.as_ref().is_some_and(InvariantTracker::awaits_confirmation) {
-                let interval = polling.pause(asked.elapsed());
-                tokio::time::timeout(interval, refresh.changed()).await.ok();
+                let next = pace.next_poll(Instant::now(), asked.elapsed(), &self.status.borrow());
+                tokio::time::timeout_at(next.into(), refresh.changed()).await.ok();
             }
         }
     }
@@ -317,4 +360,40 @@ fn replicas_event(status: &ClusterStatus, node: NodeId) -> Option<Event> {
     }
     replicas.sort_by_key(|replica| replica.group);
     Some(Event::Replicas { node, replicas })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the pause after a response that arrives on a tick.
+    fn pause(poller: &StatusPoller, replica: Option<Replica>) -> Duration {
+        let now = next_tick(Instant::now(), SLOW_INTERVAL);
+        let status = ClusterStatus::from_iter([(NodeId(1), replica)]);
+        poller.pace.next_poll(now, Duration::ZERO, &status) - now
+    }
+
+    #[test]
+    fn polling_is_quick_only_while_somebody_needs_it() {
+        let poller = StatusPoller::new(Polling::Slow, Duration::from_secs(1));
+        let first = poller.poll_quickly();
+        let second = poller.poll_quickly();
+
+        drop(first);
+        assert_eq!(pause(&poller, None), INTERVAL / 5);
+
+        drop(second);
+        assert_eq!(pause(&poller, None), SLOW_INTERVAL);
+    }
+
+    #[test]
+    fn calm_polling_is_slow_only_in_a_ready_cluster_without_faults() {
+        let poller = StatusPoller::new(Polling::Calm, Duration::from_secs(1));
+        let up = || Some(Replica::new(Role::Up));
+        assert_eq!(pause(&poller, up()), SLOW_INTERVAL);
+        assert_eq!(pause(&poller, None), INTERVAL);
+
+        poller.end_calm();
+        assert_eq!(pause(&poller, up()), INTERVAL);
+    }
 }

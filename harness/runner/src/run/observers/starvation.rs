@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use splitbrain_record::Event;
-use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::clock::{micros, next_tick};
 use splitbrain_testbed::events::EventLog;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -14,13 +14,15 @@ const LATE: Duration = Duration::from_millis(50);
 
 /// Emits an [`Event::Starved`] whenever the timer is late.
 pub(crate) async fn watch(events: &EventLog) -> Infallible {
-    let mut last = Instant::now();
+    let mut now = Instant::now();
     loop {
-        tokio::time::sleep(TICK).await;
-        let previous = std::mem::replace(&mut last, Instant::now());
-        let since = previous.elapsed();
-        if since >= TICK + LATE {
-            events.emit(Event::Starved(micros(since.saturating_sub(TICK))));
+        let due = next_tick(now, TICK);
+        tokio::time::sleep_until(due.into()).await;
+
+        now = Instant::now();
+        let delay = now.saturating_duration_since(due);
+        if delay >= LATE {
+            events.emit(Event::Starved(micros(delay)));
         }
     }
 }

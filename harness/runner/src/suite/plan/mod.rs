@@ -158,14 +158,17 @@ impl PlannedRun {
     }
 
     fn polling(&self) -> Polling {
-        if self.faults.iter().any(PlannedFault::awaits_role) {
-            return Polling::Fast;
+        let is_about_roles =
+            |planned: &PlannedFault| planned.awaits_role() || planned.ends_on_role();
+        if !self.gates.is_empty() || self.faults.iter().any(is_about_roles) {
+            Polling::Normal
+        } else if self.stop == Stop::AfterFaults {
+            Polling::Slow
+        } else if self.faults.is_empty() {
+            Polling::Calm
+        } else {
+            Polling::Normal
         }
-
-        let needs_times = self.stop != Stop::AfterFaults
-            || !self.gates.is_empty()
-            || self.faults.iter().any(PlannedFault::ends_on_role);
-        if needs_times { Polling::Normal } else { Polling::Slow }
     }
 
     /// Returns whether crash images will be cut from this run.

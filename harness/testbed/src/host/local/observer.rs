@@ -1,7 +1,7 @@
 //! A thread that periodically inspects the nodes' processes for things the reaper can't see: exits
 //! of their [workers](super::workers), and their [run-queue delay](crate::linux::run_queue).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -126,11 +126,10 @@ impl Observed {
 }
 
 fn survey_until_dropped(reaper: u32, nodes: &Weak<Nodes>, events: &EventLog) {
-    let mut foreign = BTreeSet::new();
     let mut last = Instant::now();
     while let Some(nodes) = nodes.upgrade() {
         thread::sleep(INTERVAL);
-        let table = ProcessTable::read_below(reaper, &mut foreign);
+        let table = ProcessTable::read_below(reaper);
         let interval = std::mem::replace(&mut last, Instant::now()).elapsed();
 
         // Hold the lock until we are done, so that we emit no events after the last node is

@@ -131,29 +131,26 @@ struct NodeConnection {
 #[derive(Default)]
 struct SocketHolders {
     processes: Vec<(NodeId, u32)>,
-    /// All processes under the nodes' reaper, including daemons that commands started.
-    supervised: Vec<u32>,
     /// Each socket's node, by inode. `None` if no node held the socket when we last searched.
     sockets: HashMap<u32, Option<NodeId>>,
 }
 
 impl SocketHolders {
     fn survey(&mut self, shared: &SharedState) {
-        let processes = ProcessTable::read();
         let roots = shared.peers.known();
         let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
 
+        // Nodes that share a reaper share one table.
+        let mut tables = BTreeMap::new();
         self.processes.clear();
         for (party, root) in &roots {
             if let Party::Node(node) = *party {
-                let all = processes.node(root, &started);
+                let table =
+                    tables.entry(root.reaper).or_insert_with(|| ProcessTable::read_for(root));
+                let all = table.node(root, &started);
                 self.processes.extend(all.iter().map(|process| (node, process.pid)));
             }
         }
-
-        let reaper = roots.iter().find_map(|(_, root)| root.reaper);
-        let supervised = reaper.into_iter().flat_map(|reaper| processes.family(reaper));
-        self.supervised = supervised.map(|process| process.pid).collect();
 
         self.sockets.clear();
         self.read_descriptors();

@@ -13,6 +13,7 @@ use splitbrain_record::{Link, NetworkFinding};
 use super::abstract_sockets::Decoys;
 use super::refusals::Refusals;
 use super::{Station, Switch};
+use crate::clock::tick;
 use crate::linux::namespace::Namespace;
 use crate::network::diag::SockDiag;
 use crate::network::{LinkChange, LinkEvidence, Links, ReplyBreakpoints};
@@ -63,7 +64,7 @@ impl NamespaceSwitch {
 async fn watch(refusals: Weak<Mutex<Refusals>>) {
     // We can ignore errors here. If one persists, the final update in `findings` reports it.
     while refusals.upgrade().is_some_and(|refusals| refusals.lock().update().is_ok()) {
-        tokio::time::sleep(REFUSALS_INTERVAL).await;
+        tick(REFUSALS_INTERVAL).await;
     }
 }
 
