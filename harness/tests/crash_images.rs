@@ -21,7 +21,7 @@ fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
 /// The toy store never syncs.
 const KILLS_ONLY: &str = "refuses: { power-failure: it never syncs }";
 
-fn toy() -> Toy {
+pub(crate) fn toy() -> Toy {
     let toy = Toy::new().flaw("data-directory").target("env: { DATA: '{data}' }");
     toy.target("survives: kill").target(KILLS_ONLY)
 }

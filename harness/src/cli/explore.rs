@@ -153,7 +153,6 @@ impl Search<'_> {
             plans: args.runs,
             budget: args.budget.duration(),
             first: args.first,
-            time_for_images: None,
         };
         let progress = |step: &ExploreStep<'_>| self.print_step(step);
         let (explorer, log) =

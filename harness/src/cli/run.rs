@@ -404,7 +404,7 @@ fn run_suite(
     Ok(summary.result)
 }
 
-/// Executes the standard tests, if any, and then the suite's own.
+/// Executes the standard tests, if any, and the suite's own.
 fn run_tests(
     args: &Args,
     suite: &mut SuiteRun<'_>,
@@ -412,11 +412,10 @@ fn run_tests(
     runs: &[PlannedRun],
 ) -> anyhow::Result<()> {
     let progress = args.output.progress();
-    if let Some(standard) = standard {
-        super::output::warn_about_machine(&standard.untestable(), &args.waive);
-        suite.run_standard(standard, &args.waive, &progress)?;
-    }
-    suite.run(runs, progress)
+    let Some(standard) = standard else { return suite.run(runs, progress) };
+
+    super::output::warn_about_machine(&standard.untestable(), &args.waive);
+    suite.run_standard(standard, runs, &args.waive, progress)
 }
 
 /// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.

@@ -12,7 +12,6 @@ use splitbrain_config::usage::usage;
 use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, PartRecord};
-use splitbrain_results::hash::sha256;
 use splitbrain_targets::KnownTargets;
 
 use crate::suite::plan::{self};
@@ -46,13 +45,6 @@ impl fmt::Display for Part {
 }
 
 impl Part {
-    /// Returns whether the named item belongs to this part. The result doesn't depend on the other
-    /// items, which may differ between machines.
-    pub fn has_name(self, name: &str) -> bool {
-        let hash = sha256(name);
-        usize::from(u16::from_be_bytes([hash[0], hash[1]])) % self.of + 1 == self.number
-    }
-
     /// Returns this part's share of a list. We deal the items out round-robin, because neighboring
     /// tests often take about as long. A part is empty if its number exceeds the number of items.
     pub fn share<T>(self, all: impl Iterator<Item = T>) -> impl Iterator<Item = T> {

@@ -40,13 +40,20 @@ impl Targets {
     /// Fails if a target or a program that a fault needs is unavailable, or if there aren't enough
     /// file descriptors.
     pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
+        let mut targets = Targets { opened: Vec::new() };
+        targets.add(runs, jobs)?;
+        Ok(targets)
+    }
+
+    /// Like [`Targets::open`], for runs that were planned later.
+    pub fn add(&mut self, runs: &[PlannedRun], jobs: u32) -> Result<(), Diagnostic> {
         for planned in runs.iter().flat_map(|run| &run.faults) {
             check_variables(&planned.fault)?;
         }
 
-        let targets = Targets::open_each_once(runs)?;
+        self.open_each_once(runs)?;
         for run in runs {
-            let target = &targets.get(run).target;
+            let target = &self.get(run).target;
             check_support(run, target)?;
             if let Some(obstacle) = machine::obstacle(run, target.description()) {
                 return Err(obstacle);
@@ -54,11 +61,10 @@ impl Targets {
         }
 
         for run in runs {
-            let target = &targets.get(run).target;
+            let target = &self.get(run).target;
             check_file_limit(run, target, jobs)?;
         }
-
-        Ok(targets)
+        Ok(())
     }
 
     /// Checks the targets on Kubernetes, and lists their pods. Fails if a permission or a pod is missing.
@@ -71,18 +77,21 @@ impl Targets {
             .collect()
     }
 
-    fn open_each_once(runs: &[PlannedRun]) -> Result<Targets, Diagnostic> {
-        let mut opened = Vec::new();
-        let mut hashes = BTreeMap::new();
+    fn open_each_once(&mut self, runs: &[PlannedRun]) -> Result<(), Diagnostic> {
+        let known = self.opened.iter().map(|(_, open)| open);
+        let mut hashes: BTreeMap<PathBuf, String> = known
+            .map(|open| (open.target.program().to_path_buf(), open.record.binary.clone()))
+            .collect();
+
         for run in runs {
-            if opened.iter().any(|(spec, _)| *spec == run.target) {
+            if self.opened.iter().any(|(spec, _)| *spec == run.target) {
                 continue;
             }
             let target = splitbrain_targets::open(&run.target)?;
             let record = target_record(&run.target, &target, &mut hashes)?;
-            opened.push((run.target.clone(), OpenTarget { target, record }));
+            self.opened.push((run.target.clone(), OpenTarget { target, record }));
         }
-        Ok(Targets { opened })
+        Ok(())
     }
 
     /// Returns each target with what the report says about it.

@@ -53,7 +53,7 @@ pub struct Pool {
     workers: Vec<Arc<Processes>>,
     /// The workers that no queue is using.
     idle: Arc<Mutex<Vec<Arc<Processes>>>>,
-    /// How many jobs the machine has room for, in all queues together.
+    /// How many jobs the machine has room for.
     parallelism: Mutex<Parallelism>,
     /// The user's requests to stop early.
     pub signals: Signals,
@@ -205,19 +205,9 @@ impl Queue<'_> {
         Ok(())
     }
 
-    /// Takes a worker if there is room for another job. An empty queue waits for any idle worker
-    /// instead, so that other queues can't starve it.
+    /// Takes a worker if there is room for another job. An empty queue always has room.
     pub fn worker(&self) -> Option<Worker> {
-        if !self.running.is_empty() {
-            return self.has_room().then(|| self.idle_worker())?;
-        }
-
-        loop {
-            match self.idle_worker() {
-                Some(worker) => return Some(worker),
-                None => std::thread::sleep(TICK),
-            }
-        }
+        (self.running.is_empty() || self.has_room()).then(|| self.idle_worker())?
     }
 
     fn has_room(&self) -> bool {

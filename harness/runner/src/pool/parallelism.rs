@@ -1,9 +1,9 @@
 //! Decides how many clusters run at a time.
 //!
 //! A cluster mostly waits for timers, so several fit on one CPU. We find the right number the way
-//! TCP finds its window size. For example, with four clusters running that each keep 15 % of the
-//! CPUs busy, we raise the limit to five. We lower it when CPU or memory runs short, or when nodes
-//! had to wait for a CPU.
+//! TCP finds its window size. For example, if each cluster keeps 15 % of the CPUs busy, the limit
+//! doubles until it is six. We lower it when CPU or memory runs short, or when nodes had to wait for
+//! a CPU.
 
 use std::fs;
 use std::path::Path;
@@ -140,7 +140,8 @@ fn next_limit(limit: usize, running: usize, busy: f64, cost: &Cost) -> usize {
     if busy > BUSY_HIGH {
         limit.min(running.saturating_sub(1))
     } else if cost.per_cluster * (running as f64) < BUSY_LOW && running >= limit {
-        limit + 1
+        let affordable = (BUSY_LOW / cost.per_cluster).ceil() as usize;
+        affordable.clamp(limit + 1, 2 * limit)
     } else {
         limit
     }
@@ -207,7 +208,9 @@ mod tests {
     fn the_limit_grows_only_while_it_is_reached_and_processors_are_free() {
         let cost = |per_cluster| Cost { per_cluster, samples: 1 };
 
-        assert_eq!(next_limit(4, 4, 0.5, &cost(0.125)), 5);
+        assert_eq!(next_limit(4, 4, 0.5, &cost(0.125)), 7);
+        assert_eq!(next_limit(4, 4, 0.1, &cost(0.025)), 8);
+        assert_eq!(next_limit(4, 4, 0.7, &cost(0.175)), 5);
         assert_eq!(next_limit(4, 2, 0.5, &cost(0.25)), 4);
         assert_eq!(next_limit(4, 4, 0.9, &cost(0.225)), 4);
         assert_eq!(next_limit(4, 4, 1.0, &cost(0.25)), 3);

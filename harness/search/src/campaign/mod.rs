@@ -15,6 +15,7 @@ pub mod merge;
 pub mod trial;
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use splitbrain_history::Micros;
@@ -40,12 +41,23 @@ const OVERTIME_DIVISOR: u32 = 20;
 
 /// Chooses a campaign's runs.
 pub(crate) trait Strategy {
+    /// Lets the strategy catch up with the results so far, before we ask it for runs.
+    fn advance(&mut self, _campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
+        Ok(())
+    }
+
     /// Returns the next run. On `None`, the campaign waits for any runs in progress, or ends if
     /// there are none.
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal>;
 
-    /// Lets the strategy follow a job that is about to start.
+    /// Lets the strategy follow a job that is about to start, or give it another name and directory.
     fn starting(&mut self, _job: &mut Job) {}
+
+    /// Takes a finished run that is only one step of a test, such as a crash image in a suite.
+    /// Returns any other run, which we then log.
+    fn absorb(&mut self, run: FinishedRun) -> anyhow::Result<Option<FinishedRun>> {
+        Ok(Some(run))
+    }
 
     /// Fills in a finished run's trial before we log it, and decides whether to keep the run's
     /// files.
@@ -95,6 +107,7 @@ pub(crate) struct Proposal {
 struct StartedRun {
     /// The run's directory name. For a repetition, this differs from the plan name.
     name: String,
+    directory: PathBuf,
     proposal: Proposal,
 }
 
@@ -167,6 +180,7 @@ impl<'a> Campaign<'a> {
     ) -> anyhow::Result<()> {
         let mut queue = self.batch.pool.queue(self.batch.jobs);
         loop {
+            strategy.advance(self)?;
             while self.may_start(budget)
                 && let Some(worker) = queue.worker()
                 && let Some(proposal) = strategy.propose(self)
@@ -259,7 +273,8 @@ impl<'a> Campaign<'a> {
 
         let mut job = self.batch.job(PlannedRun { name: name.clone(), ..plan.clone() }, &self.runs);
         strategy.starting(&mut job);
-        self.running.push(StartedRun { name, proposal });
+        let directory = job.directory.path().to_path_buf();
+        self.running.push(StartedRun { name, directory, proposal });
         job
     }
 
@@ -269,7 +284,7 @@ impl<'a> Campaign<'a> {
                 || self.running.iter().any(|run| run.name == *name)
         };
 
-        let repetitions = (1..).map(|number| format!("{plan}-again-{number}"));
+        let repetitions = (1..).map(|number| repetition_name(plan, number));
         let mut names = std::iter::once(plan.to_string()).chain(repetitions);
         names.find(|name| !is_used(name)).expect("the names never end")
     }
@@ -282,7 +297,7 @@ impl<'a> Campaign<'a> {
         is_cut_short: bool,
         strategy: &mut dyn Strategy,
     ) -> anyhow::Result<Next> {
-        let index = self.running.iter().position(|run| run.name == job.plan.name);
+        let index = self.running.iter().position(|run| run.directory == job.directory.path());
         let index = index.expect("the campaign has started this job");
         let proposal = self.running.remove(index).proposal;
         let record = match job.record {
@@ -319,8 +334,8 @@ impl<'a> Campaign<'a> {
             audit: audit_length(&events).unwrap_or_default(),
             ..Trial::from_record(&record, proposal.plan.name)
         };
-        let mut run =
-            FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
+        let run = FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
+        let Some(mut run) = strategy.absorb(run)? else { return Ok(Next::Continue) };
 
         self.records.retain(|earlier| earlier.name != run.record.name);
         match strategy.assess(&self.log, &mut run) {
@@ -328,13 +343,28 @@ impl<'a> Campaign<'a> {
             Files::Remove => run.directory.remove()?,
         }
 
-        let logged = self.log.append(self.batch.directory.path(), run.trial.clone());
-        // A full disk must not hide a violation.
-        if self.records.iter().all(|run| run.result != RunResult::Fail) {
-            logged?;
-        }
+        self.append(run.trial.clone())?;
         strategy.observe(self, &run.trial)
     }
+
+    /// Adds the result of a test whose runs the strategy has absorbed.
+    pub(crate) fn add_result(&mut self, record: RunRecord, took: Micros) -> anyhow::Result<()> {
+        let trial = Trial::from_record(&record, record.name.clone());
+        self.records.push(record);
+        self.append(Trial { seconds: self.seconds(), took, ..trial })
+    }
+
+    fn append(&mut self, trial: Trial) -> anyhow::Result<()> {
+        let logged = self.log.append(self.batch.directory.path(), trial);
+        // A full disk must not hide a violation.
+        let has_failure = self.records.iter().any(|run| run.result == RunResult::Fail);
+        if has_failure { Ok(()) } else { logged }
+    }
+}
+
+/// Names a plan's repetition. `number` counts from one.
+pub(crate) fn repetition_name(plan: &str, number: usize) -> String {
+    format!("{plan}-again-{number}")
 }
 
 fn audit_length(events: &[EventRecord]) -> Option<Micros> {

@@ -20,6 +20,7 @@ mod completeness;
 mod composer;
 mod coverage;
 mod goals;
+pub(crate) mod image_test;
 mod images;
 mod opening;
 pub mod outcome;
@@ -98,21 +99,12 @@ pub struct Options {
     pub budget: Duration,
     /// Whether to stop at the first finding.
     pub first: bool,
-    /// If set, the search makes one short recording, and then tests its images for this long. If
-    /// it has tested only a few by then, it goes on for up to three times as long.
-    pub time_for_images: Option<Duration>,
 }
-
-/// How many images we want to test before `time_for_images` ends a search. A busy machine gets
-/// through fewer than two idle cores do.
-const IMAGES_MIN: usize = 50;
 
 /// A search that is ready to start or to resume.
 pub struct Explorer<'a> {
     planner: Planner,
     images: ImageSearch,
-    /// When `time_for_images` runs out, once there is a recording.
-    images_due: Option<Duration>,
     options: Options,
     progress: &'a dyn Fn(&ExploreStep<'_>),
     /// How many plans in this session count towards the limit.
@@ -149,18 +141,7 @@ impl<'a> Explorer<'a> {
         let repeatable = unrepeated_plans(&log, &space)?;
         let images = ImageSearch::new(&space, &log, options.posix);
         let planner = Planner::new(space, &log, &options.shapes, options.election)?;
-        Ok((
-            Explorer {
-                images_due: None,
-                planner,
-                images,
-                options,
-                progress,
-                started: 0,
-                repeatable,
-            },
-            log,
-        ))
+        Ok((Explorer { planner, images, options, progress, started: 0, repeatable }, log))
     }
 
     /// Returns a plan for each target that the search may start.
@@ -208,12 +189,11 @@ impl<'a> Explorer<'a> {
     /// Returns a plan to run again. An inconclusive plan is due right away, because the search
     /// cannot pass without it. Repeating a failed plan only gives us a reproduction rate, so that
     /// can wait until the search is ending.
-    fn repetition(&self, campaign: &Campaign<'_>, is_ending: bool) -> Option<Proposal> {
-        let running = campaign.running_plans();
-        let mut names = inconclusive_plans(&campaign.log);
+    fn repetition(&self, log: &Log, running: &BTreeSet<&str>, is_ending: bool) -> Option<Proposal> {
+        let mut names = inconclusive_plans(log);
         names.retain(|name| !running.contains(name));
         if is_ending {
-            names.extend(findings::to_repeat(&campaign.log, &running));
+            names.extend(findings::to_repeat(log, running));
         }
 
         let is_due = |proposal: &&Proposal| names.contains(&proposal.plan.name.as_str());
@@ -290,11 +270,7 @@ impl<'a> Explorer<'a> {
         }
 
         if self.may_record(campaign)
-            && let Some(recorded) = self.images.next_recording(
-                &mut self.planner,
-                campaign,
-                self.options.time_for_images.is_some(),
-            )
+            && let Some(recorded) = self.images.next_recording(&mut self.planner, campaign)
         {
             return Some(recorded);
         }
@@ -334,10 +310,11 @@ impl<'a> Explorer<'a> {
 
 impl Strategy for Explorer<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        self.repetition(campaign, false)
-            .or_else(|| self.planner.next_standard_test(&campaign.log, &campaign.running_plans()))
+        let running = campaign.running_plans();
+        self.repetition(&campaign.log, &running, false)
+            .or_else(|| self.planner.next_standard_test(&campaign.log, &running))
             .or_else(|| self.new_run(campaign))
-            .or_else(|| self.repetition(campaign, true))
+            .or_else(|| self.repetition(&campaign.log, &running, true))
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
@@ -396,15 +373,6 @@ impl Strategy for Explorer<'_> {
 
         if let Some(recording) = &trial.recording {
             self.planner.space.file_operations.extend(recording.operations.clone());
-            if let Some(time) = self.options.time_for_images {
-                self.options.budget = self.options.budget.min(campaign.elapsed() + 3 * time);
-                self.images_due.get_or_insert(campaign.elapsed() + time);
-            }
-        }
-        if self.images_due.is_some_and(|due| campaign.elapsed() >= due)
-            && campaign.log.images().count() >= IMAGES_MIN
-        {
-            self.options.budget = self.options.budget.min(campaign.elapsed());
         }
         if !trial.is_repetition() && trial.cut.is_none() {
             self.planner.coverage.finish(trial);

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Resources, RunResult};
-use splitbrain_runner::batch::selection::Part;
+use splitbrain_runner::batch::selection::{Globs, Part};
 
 use crate::campaign::Proposal;
 use crate::campaign::log::Log;
@@ -16,6 +16,7 @@ use crate::plans::calibration::Failover;
 use crate::plans::catalog::size_name;
 use crate::plans::space::Space;
 use crate::standard::list::Instance;
+use crate::standard::selection::Selection;
 use crate::standard::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use crate::subject::Variant;
 
@@ -43,6 +44,10 @@ impl Opening {
             return Opening { failover: given.map(Failover::Given), ..opening };
         }
 
+        let (number, of) = log.header.part;
+        let part = Part { number: number as usize, of: of as usize };
+        let selection = Selection { only: Globs::new(&[]), part: Some(part) };
+
         let mut outcomes = outcomes(log);
         let mut failovers = Vec::new();
         for variant in &space.subject.variants {
@@ -66,7 +71,12 @@ impl Opening {
                 failovers.push(survey.failover);
             }
             for test in &survey.tests {
-                if is_due_here(test, log, is_focused) {
+                let is_due = if is_focused {
+                    test.template.measures.is_some() && !test.is_baseline()
+                } else {
+                    selection.includes(&space.subject, variant, test.template, &test.run.name)
+                };
+                if is_due {
                     opening.tests.push(proposal(space, variant, test, Seed(log.header.seed)));
                 }
             }
@@ -113,18 +123,6 @@ fn outcomes(log: &Log) -> Outcomes {
         }
     }
     outcomes
-}
-
-/// Returns whether this machine runs a test. In a split search, every machine makes its own
-/// measurements, and they share the other tests.
-fn is_due_here(test: &ReadyTest, log: &Log, is_focused: bool) -> bool {
-    let is_measurement = test.template.measures.is_some();
-    if is_focused {
-        return is_measurement && !test.is_baseline();
-    }
-
-    let (number, of) = log.header.part;
-    is_measurement || Part { number: number as usize, of: of as usize }.has_name(&test.run.name)
 }
 
 fn proposal(space: &Space, variant: &Variant, test: &ReadyTest, seed: Seed) -> Proposal {

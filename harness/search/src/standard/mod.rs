@@ -6,12 +6,14 @@
 //!                     failover take?         faults that can't affect the store
 //! ```
 //!
-//! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `survey` decides which
-//! are due. [`StandardSuite`] hands them to a suite's campaign. A search opens with the same tests.
+//! `tests.yaml` lists the tests, `fit` adapts one of them to a store, `survey` decides which are
+//! due, and `selection` which of those this machine runs. [`StandardSuite`] hands them to a suite's
+//! campaign. A search opens with the same tests.
 
 mod estimate;
 mod fit;
 pub(crate) mod list;
+pub(crate) mod selection;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
@@ -29,11 +31,12 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
 pub(crate) use self::estimate::Estimate;
-use self::list::{Instance, Measurement, TESTS, instances};
+use self::list::{Instance, Measurement, TESTS, Test, instances};
+use self::selection::Selection;
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use super::plans::catalog::Catalog;
 use super::plans::space::Space;
-use super::subject::{PROGRESS, Subject};
+use super::subject::{PROGRESS, Subject, Variant};
 
 /// The failover time that we assume in order to print the suite without running it.
 pub const FAILOVER_ASSUMED: Time = Time::from_secs(1);
@@ -41,18 +44,22 @@ pub const FAILOVER_ASSUMED: Time = Time::from_secs(1);
 /// The standard suite for one target.
 pub struct StandardSuite {
     space: Space,
-    /// Selects tests by name. The measurements that they depend on run too.
-    only: Globs,
+    selection: Selection,
     /// How many times each test runs.
     repeat: u32,
-    /// This machine's share, if the suite is split across machines.
-    part: Option<Part>,
     /// The cached result of `assumed_surveys`.
     assumed: OnceLock<Vec<Survey>>,
 }
 
+/// The tests that can start, including those that are in progress.
+#[derive(Default)]
+pub(crate) struct Due {
+    pub tests: Vec<PlannedRun>,
+    pub images: Vec<ImagePlan>,
+}
+
 /// One guarantee's test of crash images.
-pub(crate) struct ImageTest {
+pub(crate) struct ImagePlan {
     pub name: String,
     pub subject: Subject,
     pub time: Option<Time>,
@@ -75,8 +82,8 @@ impl StandardSuite {
             Space { subject, catalog, workloads: Vec::new(), file_operations: BTreeSet::new() };
         check_skips(&space)?;
 
-        let only = Globs::new(only);
-        let suite = StandardSuite { space, only, repeat, part, assumed: OnceLock::new() };
+        let selection = Selection { only: Globs::new(only), part };
+        let suite = StandardSuite { space, selection, repeat, assumed: OnceLock::new() };
         for survey in suite.surveys(&Outcomes::new(), None) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
                 let why = survey.scope.untested[0].obstacle.why();
@@ -133,28 +140,46 @@ impl StandardSuite {
         all
     }
 
-    /// Returns the plans that can start now that the `finished` runs have ended. There are none
-    /// once the suite is complete, or its baseline did not pass.
-    pub(crate) fn due(&self, finished: &[RunRecord], seed: Seed) -> Vec<PlannedRun> {
+    /// Returns the tests that the `finished` runs allow, apart from those that have ended. There are
+    /// none once the suite is complete, or its baseline did not pass.
+    pub(crate) fn due(&self, finished: &[RunRecord], seed: Seed) -> Due {
         let outcomes = self.outcomes(finished);
         let subject = &self.space.subject;
 
-        let mut plans = Vec::new();
+        let mut due = Due::default();
         for (variant, survey) in subject.variants.iter().zip(self.surveys(&outcomes, None)) {
-            let selected: Vec<Instance> = instances(variant)
-                .filter(|test| self.only.matches(&test_name(subject, variant, test)))
-                .collect();
-            for test in survey.tests.iter().filter(|test| !outcomes.contains_key(&test.run.name)) {
-                let is_needed = selected.iter().any(|other| test.template.prepares(other.template));
-                let is_selected =
-                    self.only.matches(&test.run.name) && self.is_in_part(&test.run.name);
-                if is_needed || is_selected {
-                    let names = self.run_names(&test.run.name).into_iter();
-                    plans.extend(names.map(|name| test.plan(&self.space, name, seed)));
-                }
+            let is_due = |template: &Test, name: &str| {
+                !outcomes.contains_key(name)
+                    && self.selection.includes(subject, variant, template, name)
+            };
+            for test in survey.tests.iter().filter(|test| is_due(test.template, &test.run.name)) {
+                let names = self.run_names(&test.run.name).into_iter();
+                due.tests.extend(names.map(|name| test.plan(&self.space, name, seed)));
+            }
+
+            let Some(template) = survey.images else { continue };
+            let name = test_name(subject, variant, &Instance { template, victim: None });
+            if is_due(template, &name) {
+                due.images.extend(self.image_plans(&name, template, variant));
             }
         }
-        plans
+        due
+    }
+
+    /// Plans each repetition of the test of crash images named `test`.
+    fn image_plans(&self, test: &str, template: &Test, variant: &Variant) -> Vec<ImagePlan> {
+        let subject = &self.space.subject;
+        let mut variant = variant.clone();
+        subject.add_known_bugs(test, &mut variant.base);
+
+        let plan =
+            |name| ImagePlan { name, subject: subject.with_only(&variant), time: template.images };
+        self.run_names(test).into_iter().map(plan).collect()
+    }
+
+    /// Returns the names of all runs that the suite may have, in order.
+    pub(crate) fn all_runs(&self) -> Vec<String> {
+        self.names().iter().flat_map(|test| self.run_names(test)).collect()
     }
 
     /// Estimates how long the remaining tests will take, if `clusters` run at a time, and each needs
@@ -172,35 +197,12 @@ impl StandardSuite {
 
         let failover = surveys.iter().filter_map(|survey| survey.failover?.time()).max();
         let mut runs = self.possible_runs();
-        runs.retain(|name| self.is_in_part(name) && finished.iter().all(|run| run.name != *name));
+        runs.retain(|name| {
+            self.selection.is_in_part(&self.space.subject, name)
+                && finished.iter().all(|run| run.name != *name)
+        });
         let failover = failover.map(Time::duration);
         Some(Estimate { tests: runs.len(), overhead, failover, clusters })
-    }
-
-    /// Returns the tests of crash images, which are due once the baseline has passed.
-    pub(crate) fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
-        let subject = &self.space.subject;
-        let mut tests = Vec::new();
-        for (variant, survey) in
-            subject.variants.iter().zip(self.surveys(&self.outcomes(finished), None))
-        {
-            let Some(template) = survey.images else { continue };
-            let name = test_name(subject, variant, &Instance { template, victim: None });
-            if !self.only.matches(&name) || !self.is_in_part(&name) {
-                continue;
-            }
-
-            let mut variant = variant.clone();
-            subject.add_known_bugs(&name, &mut variant.base);
-            for name in self.run_names(&name) {
-                tests.push(ImageTest {
-                    name,
-                    subject: subject.with_only(&variant),
-                    time: template.images,
-                });
-            }
-        }
-        tests
     }
 
     /// Records in `plan` what the `finished` runs covered. Anything that this machine or a missing
@@ -230,7 +232,7 @@ impl StandardSuite {
         }
 
         // The baseline alone is only enough if the user asked for nothing else.
-        let selected = self.names().into_iter().filter(|name| self.only.matches(name));
+        let selected = self.names().into_iter().filter(|name| self.selection.only.matches(name));
         let with_faults: Vec<String> =
             selected.filter(|name| !name.ends_with(&TESTS[0].name)).collect();
         let outcomes = self.outcomes(finished);
@@ -239,37 +241,26 @@ impl StandardSuite {
         }
     }
 
-    /// Returns whether a test belongs to this machine's share. Every part measures the store for
-    /// itself, so only the other tests are divided. The shares don't depend on those measurements.
-    fn is_in_part(&self, name: &str) -> bool {
-        let Some(part) = self.part else { return true };
-        let subject = &self.space.subject;
-
-        let mut divided = Vec::new();
-        for variant in &subject.variants {
-            let tests = instances(variant).filter(|test| test.template.measures.is_none());
-            divided.extend(tests.map(|test| test_name(subject, variant, &test)));
-        }
-        divided.retain(|test| self.only.matches(test));
-        !divided.iter().any(|test| test == name)
-            || part.share(divided.iter()).any(|test| test == name)
-    }
-
     /// Returns a hash of everything that decides the tests.
     pub(crate) fn fingerprint(&self) -> String {
-        self.space.subject.fingerprint(&format!("{:?} {}", self.only, self.repeat))
+        self.space.subject.fingerprint(&format!("{:?} {}", self.selection.only, self.repeat))
     }
 
     /// Returns the names of the selected runs in all parts, if the store uses every resource.
     pub(crate) fn possible_runs(&self) -> Vec<String> {
         let tests = self.assumed_surveys().iter().flat_map(|survey| &survey.scope.tests);
-        tests.filter(|test| self.only.matches(test)).flat_map(|test| self.run_names(test)).collect()
+        tests
+            .filter(|test| self.selection.only.matches(test))
+            .flat_map(|test| self.run_names(test))
+            .collect()
     }
 
     /// Drops the untested items that `only` does not select.
     fn retain_selected(&self, scope: &mut StandardScope) {
         let prefix = prefix(scope);
-        scope.untested.retain(|untested| self.only.matches(&format!("{prefix}{}", untested.name)));
+        scope
+            .untested
+            .retain(|untested| self.selection.only.matches(&format!("{prefix}{}", untested.name)));
     }
 
     fn assumed_surveys(&self) -> &[Survey] {
@@ -284,11 +275,15 @@ impl StandardSuite {
         variants.map(|variant| Survey::new(&self.space, variant, outcomes, failover)).collect()
     }
 
-    /// Returns each finished test's outcome. If it was repeated, its worst run counts.
+    /// Returns each finished test's outcome. A repeated test must have finished all its runs, and
+    /// the worst one counts.
     fn outcomes(&self, finished: &[RunRecord]) -> Outcomes {
         let outcome = |test: String| {
             let names = self.run_names(&test);
             let runs = finished.iter().filter(|run| names.contains(&run.name));
+            if runs.clone().count() < names.len() {
+                return None;
+            }
             Some((test, Outcome::new(runs.max_by_key(|run| run.result)?, &self.space.subject)))
         };
         self.names().into_iter().filter_map(outcome).collect()

@@ -205,7 +205,10 @@ fn the_parts_share_the_measurements_and_divide_the_other_tests() {
 
     for name in parts[0].names() {
         let is_measurement = TESTS.iter().any(|test| test.name == name && test.measures.is_some());
-        let owners = parts.iter().filter(|part| part.is_in_part(&name)).count();
+        let owners = parts
+            .iter()
+            .filter(|part| part.selection.is_in_part(&part.space.subject, &name))
+            .count();
         assert_eq!(owners, if is_measurement { 2 } else { 1 }, "{name}");
     }
 }
@@ -221,9 +224,9 @@ fn guarantees_for_the_same_cluster_share_their_runs_and_keep_their_levels() {
         target.general.explore = small(&keys).general.explore;
         standard(target)
     };
-    assert_eq!(suite(5).due(&[], Seed(0)).len(), 2);
+    assert_eq!(suite(5).due(&[], Seed(0)).tests.len(), 2);
 
-    let [baseline] = &suite(3).due(&[], Seed(0))[..] else { panic!("expected one baseline") };
+    let [baseline] = &suite(3).due(&[], Seed(0)).tests[..] else { panic!("expected one baseline") };
     let level = |plan: &PlannedRun| (plan.workload.name(), plan.consistency);
     let levels: Vec<_> = baseline.by_workload().iter().map(level).collect();
     assert_eq!(levels, [("register", None), ("append", "serializable".parse().ok())]);
@@ -235,7 +238,7 @@ fn only_a_workload_with_parameters_replaces_the_form_that_the_suite_chose() {
         let keys = format!("explore: {{ guarantees: [{{ workloads: [{workload}] }}] }}");
         let mut target = full();
         target.general.explore = small(&keys).general.explore;
-        standard(target).due(&[], Seed(0)).remove(0).workload.describe()
+        standard(target).due(&[], Seed(0)).tests.remove(0).workload.describe()
     };
 
     assert_eq!(baseline("{ append: { elements: 7 } }"), "append, lists of up to 7 elements");

@@ -1,7 +1,8 @@
-//! Shows progress for parallel runs as if they ran one after another.
+//! Shows the events of parallel runs as if they ran one after another, because the live display has
+//! room for one run.
 //!
-//! For example, if run 2 finishes while run 1 is still going, we hold back run 2's updates, and
-//! show them all as soon as run 1 finishes. Only a failure doesn't wait.
+//! For example, while run 1 is going, we hold back run 2's events, and show them as soon as run 1
+//! finishes. Results don't come this way, and are printed at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,11 +39,6 @@ impl InOrder {
         } else {
             state.held.entry(run).or_default().push(Box::new(update));
         }
-    }
-
-    /// Returns the display itself, for news that must not wait.
-    pub(super) fn out_of_turn(&self) -> &dyn Progress {
-        &*self.progress
     }
 
     /// Marks a run as finished, so it will send no more updates.

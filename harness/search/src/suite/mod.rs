@@ -1,33 +1,27 @@
-//! Runs a suite as a campaign: the standard tests stage by stage, and then the suite's own.
+//! Runs a suite as a campaign: the standard tests, and the suite's own.
 //!
-//! For example, `splitbrain run` on three tests makes each of them a goal, and hands them to the
-//! campaign as a fixed list. We rewrite `summary.json` as each run finishes.
+//! For example, `splitbrain run` on three tests makes each of them a goal, and `schedule` hands them
+//! to the campaign. We rewrite `summary.json` as each run finishes.
 
 mod final_commands;
-mod images;
 mod in_order;
-mod list;
+mod schedule;
 
-use std::cell::RefCell;
-use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{
-    Cause, FileHashes, Goal, RunResult, SuitePlan, SuiteRecord, Untested, Waiver,
-};
+use splitbrain_record::{Cause, FileHashes, SuitePlan, SuiteRecord, Waiver};
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::inputs;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::loading::TargetSpec;
 
-use self::images::ImageResult;
-use self::list::TestList;
+use self::schedule::Schedule;
 use crate::campaign::Campaign;
 use crate::campaign::log::{Header, Kind, Log};
-use crate::standard::{Estimate, ImageTest, StandardSuite};
+use crate::standard::StandardSuite;
 use crate::{fingerprint, to_yaml};
 
 /// A suite in progress.
@@ -35,18 +29,12 @@ pub struct SuiteRun<'a> {
     /// The campaign that executes the tests.
     pub campaign: Campaign<'a>,
     goals: SuitePlan,
-    /// The latest estimate that the user has seen.
-    estimate: Option<Estimate>,
 }
 
 impl<'a> SuiteRun<'a> {
     /// Starts the suite that `log` describes, in the batch's directory.
     pub fn new(batch: Batch<'a>, log: Log) -> anyhow::Result<SuiteRun<'a>> {
-        Ok(SuiteRun {
-            campaign: Campaign::new(batch, log)?,
-            goals: SuitePlan::default(),
-            estimate: None,
-        })
+        Ok(SuiteRun { campaign: Campaign::new(batch, log)?, goals: SuitePlan::default() })
     }
 
     /// Executes a whole suite that has only these tests.
@@ -63,141 +51,32 @@ impl<'a> SuiteRun<'a> {
 
     /// Adds tests to the suite's goals, and executes those that have not run yet.
     pub fn run(&mut self, tests: &[PlannedRun], progress: Arc<dyn Progress>) -> anyhow::Result<()> {
-        self.run_beside(tests, progress, &|| {})
+        let mut schedule = Schedule::new(None, tests, &mut self.goals, progress);
+        self.campaign.run(&mut schedule, Duration::MAX)
     }
 
-    /// Like [`SuiteRun::run`], but calls `wait_for_background` before a test that must run alone.
-    fn run_beside(
-        &mut self,
-        tests: &[PlannedRun],
-        progress: Arc<dyn Progress>,
-        wait_for_background: &dyn Fn(),
-    ) -> anyhow::Result<()> {
-        progress.batch_begins(tests);
-        tests.iter().for_each(|test| self.goals.add_goal(Goal::test(&test.name)));
-        self.campaign.batch.save(summary(&self.campaign, &self.goals))?;
-
-        let mut list = TestList::new(tests, &self.goals, progress.clone(), wait_for_background);
-        self.campaign.run(&mut list, Duration::MAX)?;
-
-        let follow_ups = list.follow_ups;
-        if follow_ups.is_empty() {
-            return Ok(());
-        }
-        self.run_beside(&follow_ups, progress, wait_for_background)
-    }
-
-    /// Executes the standard tests. An obstacle prevents a pass, unless it is `waived`.
+    /// Executes the standard tests, and the suite's `own`. An obstacle to a standard test prevents a
+    /// pass, unless it is `waived`.
     pub fn run_standard(
         &mut self,
         standard: &StandardSuite,
+        own: &[PlannedRun],
         waived: &[Waiver],
-        progress: &Arc<dyn Progress>,
+        progress: Arc<dyn Progress>,
     ) -> anyhow::Result<()> {
         progress.expect_names(&standard.names());
-        // The summary must not pass if this process is killed between two stages.
+        // The goals are incomplete until every standard test has become due.
         self.goals.add_gap(Cause::Interrupted, "the standard suite has not finished");
 
-        // Crash images only need the baseline, and leave the CPUs mostly idle. So we test them on
-        // another thread, beside the later stages.
-        let baselines = self.run_stage(standard, progress, &|| {})?;
-        let mut image_tests = standard.image_tests(&self.campaign.records);
-        let is_beside = |test: &PlannedRun| !self.campaign.batch.must_run_alone(test);
-        let early_tests = if baselines.iter().all(is_beside) {
-            std::mem::take(&mut image_tests)
-        } else {
-            Vec::new()
-        };
+        let mut schedule = Schedule::new(Some(standard), own, &mut self.goals, progress);
+        self.campaign.run(&mut schedule, Duration::MAX)?;
 
-        let batch = self.campaign.batch.clone();
-        let test_images = |tests: Vec<ImageTest>| -> anyhow::Result<Vec<ImageResult>> {
-            let tests = tests.into_iter().take_while(|_| !batch.pool.signals.is_interrupted());
-            tests.map(|test| images::run(test, &batch, &**progress)).collect()
-        };
-        let mut results = std::thread::scope(|scope| {
-            let thread = RefCell::new(Some(scope.spawn(|| test_images(early_tests))));
-            let results = RefCell::new(Ok(Vec::new()));
-            let join = || {
-                if let Some(thread) = thread.take() {
-                    *results.borrow_mut() =
-                        thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-                }
-            };
-
-            while !self.run_stage(standard, progress, &join)?.is_empty() {}
-            join();
-            results.into_inner()
-        })?;
-        results.extend(test_images(image_tests)?);
-
-        let untested = self.add_image_results(results, &**progress);
-        if !batch.pool.signals.is_interrupted() {
+        let untested = schedule.into_untested();
+        if !self.campaign.batch.pool.signals.is_interrupted() {
             self.goals.gaps.clear();
             standard.conclude(&self.campaign.records, &untested, waived, &mut self.goals);
         }
         Ok(())
-    }
-
-    /// Executes the standard tests that are due, and returns them. There are none after a signal.
-    fn run_stage(
-        &mut self,
-        standard: &StandardSuite,
-        progress: &Arc<dyn Progress>,
-        wait_for_background: &dyn Fn(),
-    ) -> anyhow::Result<Vec<PlannedRun>> {
-        if self.campaign.batch.pool.signals.is_interrupted() {
-            return Ok(Vec::new());
-        }
-
-        let due = standard.due(&self.campaign.records, self.campaign.batch.origin.seed);
-        if !due.is_empty() {
-            self.announce_estimate(standard, &**progress);
-            self.run_beside(&due, progress.clone(), wait_for_background)?;
-        }
-        Ok(due)
-    }
-
-    /// Says how long the remaining standard tests will take, unless the user already knows.
-    fn announce_estimate(&mut self, standard: &StandardSuite, progress: &dyn Progress) {
-        let Campaign { batch, log, records, .. } = &self.campaign;
-
-        // The baseline has no final restart, so the latest test is a better guide.
-        let Some(trial) = log.trials.last() else { return };
-        let Some(run) = records.iter().find(|run| run.name == trial.name) else { return };
-        let overhead = Duration::from_micros(trial.took.saturating_sub(run.load).0);
-
-        let clusters =
-            batch.jobs.map_or_else(|| batch.pool.expected_parallelism(), |jobs| jobs as usize);
-        if let Some(estimate) = standard.estimate(records, overhead, clusters)
-            && estimate.is_news(self.estimate.as_ref())
-        {
-            progress.expect_duration(&estimate.to_string());
-            self.estimate = Some(estimate);
-        }
-    }
-
-    /// Adds the tests of crash images to the suite. Returns those that found nothing to test.
-    fn add_image_results(
-        &mut self,
-        results: Vec<ImageResult>,
-        progress: &dyn Progress,
-    ) -> Vec<Untested> {
-        let mut untested = Vec::new();
-        for result in results {
-            match result {
-                ImageResult::Run(record, took) => {
-                    // A failure was shown at once.
-                    if record.result != RunResult::Fail {
-                        progress.run_ends(&record, took);
-                    }
-                    self.goals.add_goal(Goal::test(&record.name));
-                    self.campaign.records.push(*record);
-                }
-                ImageResult::NoImages(test) => untested.push(test),
-                ImageResult::Unfinished(goal) => self.goals.add_goal(goal),
-            }
-        }
-        untested
     }
 
     /// Saves and returns the final summary.

@@ -170,12 +170,11 @@ impl ImageSearch {
             && self.origins.iter().map(|origin| origin.size).sum::<u64>() < SIZE_MAX
     }
 
-    /// Returns a plan to record, if the search needs one. If it `is_brief`, one short recording must do.
+    /// Returns a plan to record, if the search needs one.
     pub(super) fn next_recording(
         &mut self,
         planner: &mut Planner,
         campaign: &Campaign<'_>,
-        is_brief: bool,
     ) -> Option<Proposal> {
         let is_recording = campaign.running().any(|run| run.plan.imaging == Some(Imaging::Record));
         let is_running_low =
@@ -193,16 +192,38 @@ impl ImageSearch {
             (self.progress[*index].started, planner.space.subject.variants[*index].sizes[0])
         });
 
-        needed.into_iter().find_map(|index| {
-            let progress = &mut self.progress[index];
-            let recorded = planner.next_recording(index, progress.started, is_brief, &campaign.log);
+        needed
+            .into_iter()
+            .find_map(|index| self.plan_recording(planner, index, false, &campaign.log))
+    }
 
-            progress.started += 1;
-            progress.is_exhausted = recorded.is_none() || is_brief;
-            recorded.map(|recorded| Proposal {
-                plan: PlannedRun { imaging: Some(Imaging::Record), ..recorded.plan },
-                ..recorded
-            })
+    /// Returns one short plan to record for the first guarantee, and nothing after that.
+    pub(super) fn next_brief_recording(
+        &mut self,
+        planner: &mut Planner,
+        log: &Log,
+    ) -> Option<Proposal> {
+        if self.progress[0].started > 0 {
+            return None;
+        }
+        self.plan_recording(planner, 0, true, log)
+    }
+
+    fn plan_recording(
+        &mut self,
+        planner: &mut Planner,
+        variant: usize,
+        is_brief: bool,
+        log: &Log,
+    ) -> Option<Proposal> {
+        let progress = &mut self.progress[variant];
+        let recorded = planner.next_recording(variant, progress.started, is_brief, log);
+
+        progress.started += 1;
+        progress.is_exhausted = recorded.is_none();
+        recorded.map(|recorded| Proposal {
+            plan: PlannedRun { imaging: Some(Imaging::Record), ..recorded.plan },
+            ..recorded
         })
     }
 
