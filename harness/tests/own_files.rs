@@ -97,13 +97,14 @@ fn a_disk_that_fills_up_hides_no_failure() {
     needs!(Namespaces);
     let directory = project(Toy::new().flaw("stale-reads").run("duration: 1m"));
 
-    // We pause the harness, or it would see the space shrink and stop while it can still write.
+    // We pause the harness, or it would see the space shrink and stop while it can still write. The
+    // hard links keep it from making room by removing its own files.
     let script = indoc! {r#"
         "$0" run suite.yaml >run.txt 2>&1 &
         until grep -qs violation-found runs/latest/only/events.jsonl; do kill -0 $! || exit 9; sleep 0.1; done
-        kill -STOP $!; head -c 200M /dev/zero >runs/filler; kill -CONT $!
+        kill -STOP $!; cp -al runs/latest/ runs/links; head -c 200M /dev/zero >runs/filler; kill -CONT $!
         wait $!; echo "run: $?"
-        rm runs/filler
+        rm -r runs/filler runs/links
         "$0" report runs/latest
         "$0" check runs/latest
     "#};
