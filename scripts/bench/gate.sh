@@ -23,7 +23,7 @@ target=${4:-}
 if [ "$target" = readme ]; then
   ln -sf "$program" "$out/bin/splitbrain"
   PATH=$(realpath "$out/bin"):$PATH
-  init=$(sed -n '/^splitbrain init my-store/,/[^\\]$/p' "$(dirname "$0")/../../README.md")
+  init=$(sed -n '/^splitbrain init my-store/,/^splitbrain run/{/^splitbrain run/!p}' "$(dirname "$0")/../../README.md")
   (cd "$out" && sh -c "$init --force" >/dev/null) || exit 2
   target=$out/my-store.yaml
 fi
