@@ -8,7 +8,7 @@ use std::time::Duration;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::OpKind;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Event, Phase, RunRecord, RunResult, TargetRecord};
+use splitbrain_record::{Event, Outcome, Phase, RunRecord, RunResult, TargetRecord};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::evaluate::evaluate;
 use splitbrain_runner::run::{RunContext, execute, setup};
@@ -93,6 +93,18 @@ async fn waiting_for_a_free_client_counts_as_latency() {
         "the gate and the table agree"
     );
     assert!(record.shed > 0, "an arrival is shed after one timeout");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_store_that_is_slower_than_the_timeout_still_makes_progress() {
+    let run = "workload: { set: { lists: 0 } }, rate: 50, clients: 12, duration: 5s, \
+               timeout: 100ms, liveness: 3s";
+
+    let record = run_and_judge(250, run, None).await;
+
+    let progress = record.check(&"progress".parse().unwrap()).unwrap();
+    assert!(matches!(progress.outcome, Outcome::Held(_)), "{progress:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 """A driver that is itself a correct in-memory store: memory_driver.py DELAY_MS FLAW_DIRECTORY
 
-Every operation takes DELAY_MS. A watch never waits for events. A file in FLAW_DIRECTORY turns a flaw on:
+Every operation takes DELAY_MS, or times out if that is too long. A watch never waits for events. A file in FLAW_DIRECTORY turns a flaw on:
 with `no-answers` every operation times out, and with `no-events-at-n2` watches at n2 do not get further
 writes. The latter needs `redirect: driver`, without which requests lack the names of the nodes.
 """
@@ -61,7 +61,7 @@ def answer(request, respond):
 for request in map(json.loads, sys.stdin):
     if "status" in request:
         answer(request, execute)
-    elif has_flaw("no-answers"):
+    elif has_flaw("no-answers") or delay > request["timeout_ms"] / 1000:
         timed_out = lambda _: {"unknown": "timeout"}
         threading.Timer(request["timeout_ms"] / 1000, answer, [request, timed_out]).start()
     else:

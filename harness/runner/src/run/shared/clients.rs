@@ -8,6 +8,7 @@
 
 use crate::run::shared::adds::Adds;
 use crate::run::shared::direct_client::DirectClient;
+use crate::run::shared::patience::Patience;
 use crate::run::shared::recorder::Recorder;
 use crate::run::shared::recorder::Route;
 
@@ -51,6 +52,7 @@ pub(crate) struct ClientPool {
     adds: Adds,
     /// The operation timeout.
     timeout: Duration,
+    patience: Patience,
     /// The next logical client ID.
     next: AtomicU32,
     /// The open client proxies.
@@ -105,6 +107,7 @@ impl ClientPool {
         is_frugal: bool,
     ) -> ClientPool {
         let owners = cluster.status().borrow().owners();
+        let patience = Patience::new(timeout, target.description().timeouts().settle / 2);
         ClientPool {
             target,
             topology: cluster.topology(),
@@ -115,6 +118,7 @@ impl ClientPool {
             acknowledgements: Arc::default(),
             adds: Adds::default(),
             timeout,
+            patience,
             proxies: Mutex::default(),
             bypassed: Mutex::default(),
             is_frugal,
@@ -186,7 +190,8 @@ impl ClientPool {
             proxies.insert(node, self.open_proxy(node)?);
         }
         let client = self.connect(node, &proxies, timeout);
-        Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
+        let id = self.next_id();
+        Ok(Worker { pool: self.clone(), node, proxies, id, client, timeout, is_patient: false })
     }
 
     /// Creates a client that connects directly, without a proxy. Its operations are recorded as probes.
@@ -235,6 +240,8 @@ pub(crate) struct Worker {
     id: ClientId,
     client: Box<dyn Client>,
     timeout: Duration,
+    /// Whether the timeout grows during an outage.
+    pub(crate) is_patient: bool,
 }
 
 impl Worker {
@@ -388,6 +395,8 @@ impl Worker {
             self.pool.recorder.count(route.node, op, &outcome);
             self.pool.cluster.note_response(route.node, op, &outcome, took, self.timeout);
             if op.is_acknowledged_write(&outcome) {
+                self.pool.patience.note_acknowledgement();
+
                 // If this write triggers a fault, the client waits here until the fault is
                 // injected.
                 self.pool.acknowledgements.report(route.node).await;
@@ -452,6 +461,11 @@ impl Worker {
 
     /// Continues on a new connection. Only an unknown outcome ends the logical client and its session.
     fn reconnect(&mut self, outcome: &Outcome) {
+        // The timeout only changes here, because closing a healthy connection could end a session.
+        if self.is_patient {
+            self.timeout = self.pool.patience.after_miss();
+        }
+
         let seen = self.client.session_position();
         self.client = self.pool.connect(self.node, &self.proxies, self.timeout);
         match outcome {

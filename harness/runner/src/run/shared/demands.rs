@@ -21,6 +21,11 @@ pub(crate) fn may_write(target: &Target) -> bool {
     target.description().admin.final_write != Some(false)
 }
 
+/// Returns whether a connected majority must accept writes during the faults.
+pub(crate) fn requires_progress(plan: &PlannedRun, target: &Target) -> bool {
+    plan.progress || plan.liveness.is_some() || target.description().admin.progress == Some(true)
+}
+
 pub(crate) fn has_one_leader(target: &Target) -> bool {
     target.description().general.leaders.is_one()
 }

@@ -15,6 +15,7 @@ pub(crate) mod nodes;
 pub(crate) mod nudge;
 pub(crate) mod output;
 pub(crate) mod owners;
+pub(crate) mod patience;
 pub(crate) mod recorder;
 pub(crate) mod recording;
 pub(crate) mod replicas;

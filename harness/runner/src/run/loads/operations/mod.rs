@@ -25,6 +25,7 @@ use crate::run::loads::operations::readers::Readers;
 use crate::run::loads::operations::retirement::adjust_load_to_faults;
 use crate::run::loads::operations::routing::Router;
 use crate::run::loads::operations::sample::sample_replicas;
+use crate::run::shared::demands::requires_progress;
 use crate::run::shared::load::Load;
 use crate::run::shared::workload::Workload;
 
@@ -84,8 +85,12 @@ async fn connect(workload: &Workload<'_>) -> anyhow::Result<Dispatcher> {
         balancer.as_ref().map_or_else(|| workload.cluster.client_nodes(), |selected| selected());
     anyhow::ensure!(!nodes.is_empty(), "the Service selects none of the store's pods");
 
-    for node in nodes.iter().cycle().take(plan.clients.into()) {
-        workers.push(workload.clients.worker(*node).await?);
+    // Every second client at a node is patient. The others notice at once when an outage ends.
+    let needs_patience = requires_progress(plan, &workload.target);
+    for (slot, node) in nodes.iter().cycle().take(plan.clients.into()).enumerate() {
+        let mut worker = workload.clients.worker(*node).await?;
+        worker.is_patient = needs_patience && slot / nodes.len() % 2 == 1;
+        workers.push(worker);
     }
 
     let routing = workload.target.description().client.routing;
