@@ -9,24 +9,28 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Weak;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::timeout_at;
 
 use super::SharedState;
+use crate::clock::{next_tick, tick};
 use crate::network::diag::SockDiag;
 
 /// How often we check a closed port.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const CLOSED_INTERVAL: Duration = Duration::from_millis(10);
 
-/// We only check an open port once in this many rounds. A kill or a refused connection also
-/// triggers a check.
-const OPEN_PORT_ROUNDS: u64 = 10;
+/// How often we check an open port. A kill or a refused connection also triggers a check.
+const OPEN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes' real ports. A port that we don't track counts as open.
 #[derive(Default)]
-pub(super) struct Upstreams(Mutex<BTreeMap<SocketAddr, Port>>);
+pub(super) struct Upstreams {
+    ports: Mutex<BTreeMap<SocketAddr, Port>>,
+    has_closed_port: watch::Sender<bool>,
+}
 
 struct Port {
     is_open: watch::Sender<bool>,
@@ -40,24 +44,23 @@ impl Default for Port {
     }
 }
 
-impl Port {
-    fn set_open(&self, is_open: bool) {
-        self.is_open.send_if_modified(|known| std::mem::replace(known, is_open) != is_open);
-    }
+/// Sets a flag, and wakes its receivers only if that changes it.
+fn set(flag: &watch::Sender<bool>, value: bool) {
+    flag.send_if_modified(|known| std::mem::replace(known, value) != value);
 }
 
 impl Upstreams {
     /// Subscribes to whether a node is listening on this address.
     pub(super) fn watch(&self, address: SocketAddr) -> watch::Receiver<bool> {
-        self.0.lock().entry(address).or_default().is_open.subscribe()
+        self.ports.lock().entry(address).or_default().is_open.subscribe()
     }
 
     pub(super) fn follow(&self, address: SocketAddr, table: SockDiag) {
-        self.0.lock().entry(address).or_default().table = Some(table);
+        self.ports.lock().entry(address).or_default().table = Some(table);
     }
 
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        self.0.lock().keys().copied().collect()
+        self.ports.lock().keys().copied().collect()
     }
 
     /// Checks all tracked ports now.
@@ -66,26 +69,41 @@ impl Upstreams {
     }
 
     fn look_up(&self, includes_open: bool) -> io::Result<()> {
-        for (address, port) in self.0.lock().iter_mut() {
+        let mut ports = self.ports.lock();
+        for (address, port) in ports.iter_mut() {
             let SocketAddr::V4(address) = address else { continue };
             let Some(table) = &mut port.table else { continue };
 
             if includes_open || !*port.is_open.borrow() {
                 let is_open = table.listens(*address)?;
-                port.set_open(is_open);
+                set(&port.is_open, is_open);
             }
         }
+
+        set(&self.has_closed_port, ports.values().any(|port| !*port.is_open.borrow()));
         Ok(())
     }
 }
 
 /// Checks the tracked ports regularly, for as long as the proxies exist.
 pub(super) async fn poll(shared: Weak<SharedState>) {
-    for round in 1_u64.. {
-        tokio::time::sleep(POLL_INTERVAL).await;
+    let subscribed = shared.upgrade().map(|shared| shared.upstreams.has_closed_port.subscribe());
+    let Some(mut has_closed_port) = subscribed else { return };
+
+    let mut open_ports_due = Instant::now() + OPEN_INTERVAL;
+    loop {
+        let port_closes = has_closed_port.wait_for(|has_closed| *has_closed);
+        let is_any_closed = timeout_at(open_ports_due.into(), port_closes).await.is_ok();
+        if is_any_closed {
+            tick(CLOSED_INTERVAL).await;
+        }
         let Some(shared) = shared.upgrade() else { return };
 
-        let includes_open = round.is_multiple_of(OPEN_PORT_ROUNDS);
+        let now = Instant::now();
+        let includes_open = now >= open_ports_due;
+        if includes_open {
+            open_ports_due = next_tick(now, OPEN_INTERVAL);
+        }
         if let Err(error) = shared.upstreams.look_up(includes_open) {
             let why = format!("cannot tell whether the nodes are listening: {error}");
             shared.exhausted.get_or_init(|| why);
