@@ -1,9 +1,11 @@
-//! Gets the exit status for a process that isn't our child, using a pidfd (pidfd_open(2)).
+//! Waits for a process that isn't our child, and gets its exit status, using a pidfd (pidfd_open(2)).
 #![expect(unsafe_code, reason = "neither nix nor rustix wraps the ioctl PIDFD_GET_INFO")]
 
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::time::Duration;
 
 use nix::libc;
+use nix::poll::{PollFd, PollFlags, ppoll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use crate::host::ExitStatus;
@@ -31,6 +33,12 @@ impl Pidfd {
     /// Returns `None` if the process is gone, or the kernel has no pidfds.
     pub(crate) fn open(pid: u32) -> Option<Pidfd> {
         pidfd_open(Pid::from_raw(pid as i32)?, PidfdFlags::empty()).ok().map(Pidfd)
+    }
+
+    /// Blocks until the process exits, `timeout` passes or a signal arrives.
+    pub(crate) fn await_exit(&self, timeout: Duration) {
+        let mut exited = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+        ppoll(&mut exited, Some(timeout.into()), None).ok();
     }
 
     /// Returns the exit status once the process has been reaped. Always returns `None` before Linux

@@ -17,8 +17,9 @@ use std::path::{Path, PathBuf};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
+use procfs::FromRead as _;
 use procfs::net::TcpState;
-use procfs::process::{MMPermissions, MMapPath, Process, Status};
+use procfs::process::{MMPermissions, MMapPath, Process, Stat, Status};
 
 use super::limits;
 use crate::host::ProcessInfo;
@@ -48,16 +49,12 @@ pub struct ProcessStat {
 impl ProcessStat {
     /// Reads one process's state; `None` if it does not exist.
     pub fn read(pid: u32) -> Option<ProcessStat> {
-        ProcessStat::from_process(&open(pid)?)
-    }
-
-    fn from_process(process: &Process) -> Option<ProcessStat> {
-        let stat = process.stat().ok()?;
+        let stat = Stat::from_file(format!("/proc/{pid}/stat")).ok()?;
 
         // The first thread may exit before the others. It then looks like a zombie, though the
         // process is alive.
         let state = if stat.state == 'Z' && stat.num_threads > 1 {
-            state_of_live_thread(process).unwrap_or(stat.state)
+            state_of_live_thread(pid).unwrap_or(stat.state)
         } else {
             stat.state
         };
@@ -127,8 +124,8 @@ pub(crate) fn open(pid: u32) -> Option<Process> {
 }
 
 /// Returns the state letter for a process's first live thread.
-fn state_of_live_thread(process: &Process) -> Option<char> {
-    let threads = process.tasks().ok()?.flatten();
+fn state_of_live_thread(pid: u32) -> Option<char> {
+    let threads = open(pid)?.tasks().ok()?.flatten();
     let mut states = threads.filter_map(|thread| Some(thread.stat().ok()?.state));
     states.find(|state| !matches!(state, 'Z' | 'X'))
 }
@@ -227,6 +224,12 @@ impl Root {
     }
 }
 
+/// Returns each process's ID, and the inode of its `/proc` directory.
+fn list_processes() -> impl Iterator<Item = (u32, u64)> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.ino())))
+}
+
 /// A snapshot of all processes. It may miss processes that start or exit while we read it.
 #[derive(Clone, Debug)]
 pub struct ProcessTable {
@@ -236,10 +239,8 @@ pub struct ProcessTable {
 impl ProcessTable {
     /// Reads the table. It is empty if `/proc` is unreadable.
     pub fn read() -> ProcessTable {
-        let all = procfs::process::all_processes().into_iter().flatten().flatten();
-        ProcessTable {
-            processes: all.filter_map(|process| ProcessStat::from_process(&process)).collect(),
-        }
+        let processes = list_processes().filter_map(|(pid, _)| ProcessStat::read(pid));
+        ProcessTable { processes: processes.collect() }
     }
 
     /// Reads a partial table that includes at least `ancestor` and its descendants.
@@ -251,11 +252,8 @@ impl ProcessTable {
         static UNRELATED: Mutex<BTreeMap<u32, BTreeMap<u32, u64>>> = Mutex::new(BTreeMap::new());
 
         let known = UNRELATED.lock().get(&ancestor).cloned().unwrap_or_default();
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let listed = entries
-            .filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.ino())));
         let (mut unrelated, others): (BTreeMap<u32, u64>, BTreeMap<u32, u64>) =
-            listed.partition(|(pid, inode)| known.get(pid) == Some(inode));
+            list_processes().partition(|(pid, inode)| known.get(pid) == Some(inode));
 
         let mut processes = Vec::new();
         for (pid, inode) in others {

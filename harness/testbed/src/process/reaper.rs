@@ -41,6 +41,7 @@ use super::{command_host, launch, wrapper};
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::host::local::intercept;
+use crate::linux::pidfd::Pidfd;
 use crate::linux::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use crate::linux::{dispositions, ipc_cleanup, namespace, privileges};
 use crate::machine;
@@ -53,6 +54,9 @@ const WRAPPER_DIES: Duration = Duration::from_secs(1);
 
 /// How long we wait for the deferred commands before killing the nodes.
 const DEFERRED_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long we wait for a killed child before we look for new orphans, which come with no signal.
+const ORPHAN_SEARCH_MS: u8 = 20;
 
 /// Runs a hidden subcommand (the reaper or one of its helpers), or returns `None` if this
 /// process is none of them. `main` must call it first, before any thread, runtime or open file
@@ -95,7 +99,7 @@ fn reap() -> io::Result<()> {
     supervisor.serve(&socket, &signals).ok();
 
     supervisor.run_deferred();
-    supervisor.kill_all();
+    supervisor.kill_all(&signals);
     supervisor.children.values().for_each(Child::drain_output);
     // The harness may already be gone.
     let _ = supervisor.report(&Report::Empty);
@@ -289,8 +293,8 @@ impl Supervisor {
         }
 
         let deadline = Instant::now() + DEFERRED_TIMEOUT;
-        while deferred.iter().any(|pid| is_alive(*pid)) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(5));
+        for pid in deferred {
+            await_death(pid, deadline);
         }
     }
 
@@ -411,19 +415,16 @@ impl Supervisor {
 
     /// Kills and reaps until no children are left. We only kill direct children, whose PIDs can't
     /// be reused until we reap them. Their children are then reparented to us, and killed in turn.
-    fn kill_all(&self) {
+    fn kill_all(&self, signals: &SignalFd) {
         let reaper = std::process::id();
         let mut reaped = Vec::new();
-        loop {
-            for child in ProcessTable::read().children(reaper) {
+        while self.reap_exited(&mut reaped) {
+            for child in ProcessTable::read_below(reaper).children(reaper) {
                 let _ = kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL);
             }
-            let has_children = self.reap_exited(&mut reaped);
-            if !has_children {
-                break;
-            }
-            // Spinning would take the CPU away from the exiting processes.
-            std::thread::sleep(Duration::from_millis(1));
+
+            poll(&mut [PollFd::new(signals.as_fd(), PollFlags::POLLIN)], ORPHAN_SEARCH_MS).ok();
+            while let Ok(Some(_)) = signals.read_signal() {}
         }
 
         ipc_cleanup::remove_segments(&reaped);
@@ -489,6 +490,20 @@ fn is_alive(pid: u32) -> bool {
     ProcessStat::read(pid).is_some_and(|process| !process.is_dead())
 }
 
+/// Blocks until a process is dead, or the deadline has passed.
+fn await_death(pid: u32, deadline: Instant) {
+    let pidfd = Pidfd::open(pid);
+    while is_alive(pid)
+        && let Some(rest) = deadline.checked_duration_since(Instant::now())
+    {
+        match &pidfd {
+            Some(pidfd) => pidfd.await_exit(rest),
+            // Linux has had pidfds only since 5.3.
+            None => std::thread::sleep(Duration::from_millis(1)),
+        }
+    }
+}
+
 fn signal_group(group: u32, signal: Signal) -> anyhow::Result<u32> {
     match killpg(Pid::from_raw(group as i32), signal) {
         // ESRCH: the process is dead but not yet reaped, and its exit will be reported shortly.
@@ -508,10 +523,7 @@ fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
     }
 
     wrapper.signal(signal);
-    let deadline = Instant::now() + WRAPPER_DIES;
-    while is_alive(pid) && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    await_death(pid, Instant::now() + WRAPPER_DIES);
 
     children().for_each(|child| end_wrappers(table, child.pid, signal));
 }
