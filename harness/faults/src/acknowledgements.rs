@@ -8,13 +8,14 @@
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
-/// Connects a run's clients to its `acknowledged-write` triggers.
+/// Connects a run's clients to its `acknowledged-write` triggers, and to all who count writes.
 #[derive(Default)]
 pub struct Acknowledgements {
     /// One channel for each trigger that waits for an acknowledged write.
     triggers: Mutex<Vec<mpsc::UnboundedSender<HeldClient>>>,
+    reports: watch::Sender<()>,
 }
 
 /// A client that sends no further operation until this is dropped.
@@ -32,8 +33,16 @@ impl Acknowledgements {
         clients
     }
 
-    /// Reports that `node` acknowledged a write, and waits until no trigger holds the client.
+    /// Returns a receiver that is notified of each later write. It holds no client.
+    pub fn subscribe(&self) -> watch::Receiver<()> {
+        self.reports.subscribe()
+    }
+
+    /// Reports that `node` acknowledged a write, and waits until no trigger holds the client. Count
+    /// the write first, because the subscribers then read the counts.
     pub async fn report(&self, node: NodeId) {
+        self.reports.send_replace(());
+
         let mut released = {
             let mut triggers = self.triggers.lock();
             if triggers.is_empty() {
@@ -56,6 +65,16 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[test]
+    fn a_subscriber_learns_of_a_write_without_holding_its_client() {
+        let acknowledgements = Acknowledgements::default();
+        let writes = acknowledgements.subscribe();
+        assert!(!writes.has_changed().unwrap());
+
+        assert!(acknowledgements.report(NodeId(1)).now_or_never().is_some());
+        assert!(writes.has_changed().unwrap());
+    }
 
     #[tokio::test]
     async fn a_client_waits_only_while_a_trigger_holds_it() {

@@ -246,6 +246,12 @@ impl Reservations {
         Ok(ResolvedFault { reservation, ..fault })
     }
 
+    /// Returns a future that ends at the first change after this call.
+    pub(super) fn next_change(&self) -> impl Future<Output = ()> + use<> {
+        let mut holders = self.holders.subscribe();
+        async move { _ = holders.changed().await }
+    }
+
     /// Releases a fault's nodes.
     pub(super) fn release(&self, id: FaultId) {
         self.holders.send_modify(|holders| drop(holders.remove(&id)));

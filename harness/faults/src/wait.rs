@@ -2,12 +2,11 @@
 //!
 //! We first wait for the event and its delay, if there is an event, and then for the condition on
 //! the cluster state. For example, `until: { other-leader: true, acknowledged: 50 }` has no event,
-//! so we just poll until another node leads and 50 more writes were acknowledged.
+//! so we just wait until another node leads and 50 more writes were acknowledged.
 //!
 //! A wait has no timeout of its own. The caller cancels it, and can then still ask how far it got.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{FaultId, GroupId, WaitResult, units};
@@ -19,9 +18,6 @@ use super::occurrences::{Occurrence, Occurrences, Origin, Progress};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 use crate::Skip;
-
-/// How often we count the writes while a condition lacks some. The counters don't notify us.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Counts of acknowledged writes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -144,8 +140,10 @@ impl<'a> Wait<'a> {
         }
 
         let mut status = self.injector.status.clone();
+        let mut writes = self.injector.acknowledgements.subscribe();
         loop {
             status.mark_unchanged();
+            writes.mark_unchanged();
             let WriteCounts { all, by_victims } = self.missing_writes();
             let missing_now = all.saturating_add(by_victims);
             if missing_now == 0 && self.roles_hold() {
@@ -157,8 +155,12 @@ impl<'a> Wait<'a> {
             if !matches!(self.stage, Stage::State { missing, .. } if missing == missing_now) {
                 self.stage = Stage::State { missing: missing_now, since: Instant::now() };
             }
-            if missing_now > 0 || status.changed().await.is_err() {
-                tokio::time::sleep(POLL_INTERVAL).await;
+
+            // Without a cluster, the condition can never hold.
+            let awaited =
+                if missing_now > 0 { writes.changed().await } else { status.changed().await };
+            if awaited.is_err() {
+                return std::future::pending().await;
             }
         }
     }

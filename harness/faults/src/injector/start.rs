@@ -20,9 +20,6 @@ use crate::schedule::{Condition, PlannedFault, Start};
 use crate::wait::{NoEvent, Wait, WriteCounts};
 use crate::{ClusterView, MAX_WAIT, ResolvedFault, Skip};
 
-/// How often reservations are polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
 /// The event that triggered a fault.
 struct StartEvent {
     occurrence: Occurrence,
@@ -154,12 +151,14 @@ impl FaultTask {
         self.await_end_of_quiet_period().await?;
         let began = Instant::now();
         let deadline = began + MAX_WAIT;
+        let too_late = self.limit().unwrap_or(deadline);
         let mut first_reason = None;
 
         // Clone outside the loop: `changed` returns at once on each new clone, which would spin.
         let mut status = self.shared.injector.status.clone();
         loop {
             self.skip_if_too_late()?;
+            let reservations_change = self.shared.reservations.next_change();
             let reason = match self.reserve() {
                 Ok(fault) => {
                     if let Some(reason) = first_reason {
@@ -182,8 +181,14 @@ impl FaultTask {
             if !self.shared.in_order {
                 self.turn.pass();
             }
-            let next_attempt = tokio::time::timeout(POLL_INTERVAL, status.changed());
-            self.unless_load_ends(next_attempt).await.map(drop)?;
+            let next_attempt = async {
+                tokio::select! {
+                    Ok(()) = status.changed() => {}
+                    () = reservations_change => {}
+                    () = tokio::time::sleep_until(deadline.min(too_late)) => {}
+                }
+            };
+            self.unless_load_ends(next_attempt).await?;
         }
     }
 

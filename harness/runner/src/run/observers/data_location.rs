@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, OnData, Phase};
+use splitbrain_testbed::clock::tick;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::{DataDir, Testbed as _};
@@ -39,9 +40,9 @@ pub(crate) async fn watch_data(
 }
 
 async fn await_data_change(cluster: &Cluster, events: &EventLog) -> NodeId {
-    while !events.contains(&Event::Phase(Phase::Ready)) {
-        tokio::time::sleep(INTERVAL).await;
-    }
+    let mut records = events.subscribe();
+    while records.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Ready)) {}
+    drop(records);
 
     // Track the times per process, so that writes during a restart don't count.
     let mut nodes = cluster.nodes_with_file_layer();
@@ -55,7 +56,7 @@ async fn await_data_change(cluster: &Cluster, events: &EventLog) -> NodeId {
                 return node;
             }
         }
-        tokio::time::sleep(INTERVAL).await;
+        tick(INTERVAL).await;
     }
 }
 

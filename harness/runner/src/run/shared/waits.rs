@@ -70,7 +70,5 @@ pub(crate) async fn sleep_unstarved(
 pub(crate) async fn await_writes(clients: &ClientPool, count: u64) {
     let acknowledged = || clients.recorder.acknowledged(None);
     let enough = acknowledged().saturating_add(count);
-    while acknowledged() < enough {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    clients.acknowledgements.subscribe().wait_for(|()| acknowledged() >= enough).await.ok();
 }
