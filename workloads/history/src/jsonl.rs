@@ -156,30 +156,9 @@ pub fn resume<W: Write>(history: &History, inner: W) -> io::Result<Writer<W>> {
 ///
 /// Fails if the file is empty, malformed or inconsistent, or has a different format version.
 pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
-    let mut bytes = Vec::new();
-    let mut reader = match read_line(&mut input, &mut bytes, 1)? {
-        Line::None => return Err(HistoryError::Empty),
-        line => Reader::begin(&bytes, line)?,
-    };
-
-    loop {
-        let number = reader.line + 1;
-        let line = read_line(&mut input, &mut bytes, number)?;
-        if line == Line::None {
-            return Ok(reader.end());
-        }
-
-        reader.line = number;
-        if bytes.trim_ascii().is_empty() {
-            continue;
-        }
-        match parse::<AnyLine>(&bytes, number) {
-            Ok(event) => reader.add_line(event).map_err(|error| error.at(number, &bytes))?,
-            // The writer writes whole lines, so a last line without a line feed is truncated.
-            Err(_) if line == Line::Torn => return Ok(reader.end()),
-            Err(error) => return Err(error),
-        }
-    }
+    let mut reader = Reader::begin(&mut input)?;
+    reader.read_on(input)?;
+    Ok(reader.end())
 }
 
 /// Returns the JSON Schema of the lines that follow the [`Header`].
@@ -262,13 +241,15 @@ fn event_error<T>(field: &'static str, what: String) -> Result<T, EventError> {
     Err(EventError { field, what, help: None })
 }
 
-/// The state of [`read`].
-struct Reader {
+/// Reads a history in parts, so that a growing file is parsed only once.
+#[derive(Clone)]
+pub struct Reader {
     header: Header,
     operations: Vec<Operation>,
     complete: bool,
     clients: FxHashMap<ClientId, ClientState>,
     line: u64,
+    position: u64,
     events: u64,
     probe_events: u64,
     last_seq: Option<u64>,
@@ -276,6 +257,7 @@ struct Reader {
     trailer: Option<u64>,
 }
 
+#[derive(Clone)]
 enum ClientState {
     Idle,
     /// The client has an open operation, invoked on this line.
@@ -287,10 +269,20 @@ enum ClientState {
 }
 
 impl Reader {
-    /// Reads the header. We check the version first, because other versions may have different
-    /// fields.
-    fn begin(bytes: &[u8], line: Line) -> Result<Self, HistoryError> {
-        let version: VersionLine = match parse(bytes, 1) {
+    /// Reads the header.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the header is missing or malformed, or has a different format version.
+    pub fn begin(mut input: impl BufRead) -> Result<Self, HistoryError> {
+        let mut bytes = Vec::new();
+        let line = read_line(&mut input, &mut bytes, 1)?;
+        if line == Line::None {
+            return Err(HistoryError::Empty);
+        }
+
+        // We check the version first, because other versions may have different fields.
+        let version: VersionLine = match parse(&bytes, 1) {
             Ok(version) => version,
             Err(_) if line == Line::Torn => return Err(HistoryError::HeaderCutOff),
             Err(error) => return Err(error),
@@ -299,18 +291,58 @@ impl Reader {
             return Err(HistoryError::Version { found: version.history });
         }
 
-        let header: Header = parse(bytes, 1)?;
+        let header: Header = parse(&bytes, 1)?;
         Ok(Reader {
             header,
             operations: Vec::new(),
             complete: false,
             clients: FxHashMap::default(),
             line: 1,
+            position: bytes.len() as u64 + 1,
             events: 0,
             probe_events: 0,
             last_seq: None,
             trailer: None,
         })
+    }
+
+    /// Reads the lines in `input`, which must start at [`Reader::position`]. A torn last line is left
+    /// for the next call.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a line is malformed or inconsistent.
+    pub fn read_on(&mut self, mut input: impl BufRead) -> Result<(), HistoryError> {
+        let mut bytes = Vec::new();
+        loop {
+            let number = self.line + 1;
+            let line = read_line(&mut input, &mut bytes, number)?;
+            if line == Line::None {
+                return Ok(());
+            }
+
+            let is_blank = bytes.trim_ascii().is_empty();
+            let event = match (!is_blank).then(|| parse::<AnyLine>(&bytes, number)).transpose() {
+                // The writer writes whole lines, so a last line without a line feed is truncated.
+                Err(_) if line == Line::Torn => return Ok(()),
+                event => event?,
+            };
+
+            self.line = number;
+            self.position += bytes.len() as u64 + 1;
+            if let Some(event) = event {
+                self.add_line(event).map_err(|error| error.at(number, &bytes))?;
+            }
+            // The file may have grown by now, and its next byte is this line's line feed.
+            if line == Line::Torn {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the offset of the next line in the file, in bytes.
+    pub fn position(&self) -> u64 {
+        self.position
     }
 
     /// Adds any line that follows the header.
@@ -498,7 +530,8 @@ impl Reader {
         Ok(())
     }
 
-    fn end(self) -> History {
+    /// Returns the history that was read so far.
+    pub fn end(self) -> History {
         let Reader { header, operations, complete, .. } = self;
         History { header, operations: Operations::in_order(operations), complete }
     }
@@ -605,5 +638,32 @@ impl AnyLine {
         } else {
             Origin::Load(self.waited)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = r#"{"history":1,"workload":"register","nodes":3}
+{"seq":0,"us":10,"client":1,"node":"n1","invoke":{"write":{"key":"r1","value":1}}}
+{"seq":1,"us":20,"client":2,"node":"n2","invoke":{"read":{"key":"r1"}}}
+
+{"seq":2,"us":30,"client":1,"ok":"written"}
+{"seq":3,"us":40,"client":2,"ok":{"read":1}}
+{"end":{"events":4}}
+"#;
+
+    #[test]
+    fn a_file_that_grows_byte_by_byte_reads_like_each_of_its_prefixes() {
+        let bytes = TEXT.as_bytes();
+        let mut reader = Reader::begin(bytes).unwrap();
+
+        for length in reader.position() as usize..=bytes.len() {
+            let rest = bytes.get(reader.position() as usize..length).unwrap_or_default();
+            reader.read_on(rest).unwrap();
+            assert_eq!(reader.clone().end(), read(&bytes[..length]).unwrap());
+        }
+        assert!(reader.end().complete);
     }
 }

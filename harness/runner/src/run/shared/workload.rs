@@ -8,6 +8,7 @@ use crate::run::shared::recording::Recording;
 use crate::suite::plan::PlannedRun;
 
 use parking_lot::Mutex;
+use splitbrain_history::jsonl::Reader;
 use splitbrain_history::operation::Op;
 use splitbrain_record::Event;
 use splitbrain_results::directory::RunDirectory;
@@ -33,6 +34,8 @@ pub(crate) struct Workload<'a> {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) clients: Arc<ClientPool>,
     pub(crate) generator: SharedGenerator,
+    /// The part of the history file that `with_history` has already parsed.
+    pub(crate) history_reader: Arc<Mutex<Option<Reader>>>,
     /// A preflight write to a key outside the workload, which we can safely repeat.
     pub(crate) scratch_write: Mutex<Option<Op>>,
     /// Whether the run had failed before its audit, through a violation or an outage.
@@ -69,6 +72,7 @@ impl<'a> Workload<'a> {
             cluster: cluster.clone(),
             clients: Arc::new(clients),
             generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
+            history_reader: Arc::default(),
             scratch_write: Mutex::default(),
             has_failed: AtomicBool::new(false),
         }
