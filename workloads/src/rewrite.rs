@@ -13,7 +13,7 @@ use splitbrain_history::operation::{
     ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Step, StepReply, Token,
     Transaction, Value,
 };
-use splitbrain_history::{History, Kind, Micros, Operation};
+use splitbrain_history::{History, Kind, Micros, Operation, Origin};
 
 use crate::request_keys::Sender;
 
@@ -29,6 +29,7 @@ pub struct LastWrite {
     pub outcome: Outcome,
     /// The node that the load sent the request to.
     pub node: NodeId,
+    origin: Origin,
     key: Key,
     kind: Kind,
 }
@@ -72,6 +73,23 @@ pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<
 
     use_compare_and_set(history, &mut chosen);
     chosen
+}
+
+/// Keeps all the `chosen` keys that may still be locked, but only the first `count` of the others.
+///
+/// A key that has accepted a rewrite has shown that no fault left it locked. Only the final restart
+/// has happened to it since, and with no write in flight, that hits every key alike.
+///
+/// If each key `is_written_once`, an acknowledged write also counts. The workload needs no second
+/// write to that key, and the rewrite would keep the restart from verifying the first.
+pub fn thin_out(chosen: &mut Vec<LastWrite>, count: usize, is_written_once: bool) {
+    let mut writable = 0;
+    chosen.retain(|last| {
+        let is_writable =
+            is_done(&last.outcome) && (is_written_once || last.origin == Origin::Rewrite);
+        writable += usize::from(is_writable);
+        !is_writable || writable <= count
+    });
 }
 
 /// Turns every second register rewrite into a compare-and-set, if the load had any. Few retired
@@ -197,13 +215,20 @@ impl LastWrite {
     /// workload.
     pub fn unsent(kind: &Kind, op: Op, node: NodeId) -> LastWrite {
         let outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
-        LastWrite { key: op.key().clone(), op, outcome, node, kind: kind.clone() }
+        LastWrite {
+            key: op.key().clone(),
+            op,
+            outcome,
+            node,
+            origin: Origin::LOAD,
+            kind: kind.clone(),
+        }
     }
 
     /// Returns `None` if we must not write the key again, because its job may only be done once.
     fn new(history: &History, key: &Key, write: &Operation) -> Option<LastWrite> {
         let kind = &history.header.kind;
-        let Operation { mut op, outcome, node, .. } = write.clone();
+        let Operation { mut op, outcome, node, origin, .. } = write.clone();
         let is_done_job = *kind == Kind::Jobs && outcome == Outcome::Ok(Reply::Appended);
         if is_done_job {
             return None;
@@ -215,7 +240,7 @@ impl LastWrite {
         {
             seen.clone_from(current);
         }
-        Some(LastWrite { op, outcome, node: node?, key: key.clone(), kind: kind.clone() })
+        Some(LastWrite { op, outcome, node: node?, origin, key: key.clone(), kind: kind.clone() })
     }
 
     /// Returns a write to the same key that should succeed, and is of the same kind if possible.
@@ -314,7 +339,7 @@ fn empty_transfer(last: &Transaction, reply: Option<&Reply>, number: Value) -> O
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::{Header, Origin, Timestamp, jsonl};
+    use splitbrain_history::{Header, Timestamp, jsonl};
 
     use super::*;
 
@@ -343,5 +368,23 @@ mod tests {
 
         let keys: Vec<&str> = chosen.iter().map(|write| write.key.as_str()).collect();
         assert_eq!(keys, ["r99", "r10", "r104", "r103"]);
+    }
+
+    #[test]
+    fn thinning_keeps_every_key_that_may_be_locked() {
+        let mut chosen = choose(&writes_at(&[1, 2, 3, 4, 5]), &[], 5);
+        for last in &mut chosen[..4] {
+            last.origin = Origin::Rewrite;
+        }
+        chosen[2].outcome = Outcome::Info(Reason::new("timeout"));
+
+        let thinned = |is_written_once| {
+            let mut chosen = chosen.clone();
+            thin_out(&mut chosen, 1, is_written_once);
+            chosen.iter().map(|last| last.key.to_string()).collect::<Vec<_>>()
+        };
+
+        assert_eq!(thinned(false), ["r5", "r3", "r1"]);
+        assert_eq!(thinned(true), ["r5", "r3"]);
     }
 }

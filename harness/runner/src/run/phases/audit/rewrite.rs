@@ -21,7 +21,7 @@ use splitbrain_targets::Target;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_workloads::rewrite::{self, LastWrite};
-use splitbrain_workloads::written_keys;
+use splitbrain_workloads::{WorkloadSpec, written_keys};
 use tokio::time::sleep;
 
 use crate::run::phases::audit::connections::Connections;
@@ -101,11 +101,7 @@ pub(super) async fn rewrite_keys(
         Some(_) => writes_after_image(workload, &history),
         // Each of these adds a new element, so a larger sample would reach no key that a fault has hit.
         None if history.header.kind == Kind::Set => rewrite::choose(&history, &faults, KEYS_MIN),
-        None => rewrite::choose(
-            &history,
-            &faults,
-            sample_size(workload.plan, &workload.clients) + KEYS_PER_FAULT * faults.len(),
-        ),
+        None => writes_after_faults(workload, &history, &faults),
     };
     if !workload.plan.known.iter().flat_map(KnownBug::anomalies).all(is_provable_early) {
         // Leave damaged keys alone. Only the final reads can show a lost write, and after a rewrite
@@ -127,6 +123,11 @@ pub(super) async fn rewrite_keys(
     // The load wouldn't notice if open watches stopped getting events, because its next watch picks
     // them up.
     let watches: Vec<_> = nodes.iter().filter_map(|node| last_watch(&history, *node)).collect();
+
+    // The next look at the history would otherwise hold a second copy of it.
+    let earlier = history.operations.len();
+    drop(history);
+
     let watching = try_join_all(
         watches.iter().map(|(node, watch)| send_watch(&workload.clients, *node, watch)),
     );
@@ -144,8 +145,23 @@ pub(super) async fn rewrite_keys(
     };
     tokio::try_join!(watching, writing)?;
 
-    let earlier = history.operations.len();
     with_history(workload, move |history| written_keys(&history.operations[earlier..])).await
+}
+
+/// Chooses a sample of the keys, and more for each fault that may have left some locked.
+fn writes_after_faults(
+    workload: &Workload<'_>,
+    history: &History,
+    faults: &[Range<Micros>],
+) -> Vec<LastWrite> {
+    let sample = sample_size(workload.plan, &workload.clients);
+    let mut writes = rewrite::choose(history, faults, sample + KEYS_PER_FAULT * faults.len());
+
+    // A set that is read by key is checked as registers, unless it also removes elements.
+    let is_written_once = matches!(workload.plan.workload, WorkloadSpec::Set(_))
+        && history.header.kind == Kind::Register;
+    rewrite::thin_out(&mut writes, sample, is_written_once);
+    writes
 }
 
 /// Chooses the writes that a recovered store must accept, even if it crashed before the load's
@@ -225,9 +241,9 @@ async fn try_rewrite(
 }
 
 /// Returns a node's last successful final watch, which starts after all the events so far.
-fn last_watch(history: &History, node: NodeId) -> Option<(NodeId, &Op)> {
+fn last_watch(history: &History, node: NodeId) -> Option<(NodeId, Op)> {
     let mut finals =
         history.operations.iter().filter(|read| read.is_final() && read.reply().is_some());
     let watch = finals.rfind(|read| read.node == Some(node) && read.op.kind() == OpKind::Watch)?;
-    Some((node, &watch.op))
+    Some((node, watch.op.clone()))
 }
