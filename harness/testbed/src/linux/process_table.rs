@@ -143,12 +143,30 @@ fn contains(mask: u64, signal: Signal) -> bool {
 /// The proxies call this for every connection, so we avoid `procfs`, which would also stat every
 /// descriptor. A new socket tends to have a high descriptor, so those come first.
 pub(crate) fn sockets(pid: u32) -> impl Iterator<Item = u32> {
-    let descriptors: Vec<_> =
-        fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().collect();
-    descriptors.into_iter().rev().filter_map(|descriptor| {
-        let target = fs::read_link(descriptor.path()).ok()?;
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-    })
+    descriptors(pid).into_iter().rev().filter_map(|descriptor| socket_inode(&descriptor))
+}
+
+/// Like [`sockets`], without those that the kernel says are Unix domain sockets.
+pub(crate) fn network_sockets(pid: u32) -> impl Iterator<Item = u32> {
+    descriptors(pid)
+        .into_iter()
+        .filter_map(|descriptor| socket_inode(&descriptor).filter(|_| !is_unix_socket(&descriptor)))
+}
+
+fn descriptors(pid: u32) -> Vec<PathBuf> {
+    let entries = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).collect()
+}
+
+fn socket_inode(descriptor: &Path) -> Option<u32> {
+    let target = fs::read_link(descriptor).ok()?;
+    target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+}
+
+fn is_unix_socket(descriptor: &Path) -> bool {
+    let mut protocol = [0; 32];
+    let read = rustix::fs::getxattr(descriptor, "system.sockprotoname", &mut protocol[..]);
+    read.is_ok() && protocol.starts_with(b"UNIX")
 }
 
 /// Returns whether a process has the socket with this inode open.
@@ -347,6 +365,19 @@ mod tests {
         let port = wildcard.local_addr().unwrap().port();
         assert_eq!(pid_at([127, 0, 0, 1], port), Some(std::process::id()));
         assert_eq!(pid_at([203, 0, 113, 9], port), None, "that is another machine");
+    }
+
+    #[test]
+    fn network_sockets_include_tcp_but_not_unix_sockets() {
+        let inode =
+            |socket: &dyn std::os::fd::AsFd| rustix::fs::fstat(socket).unwrap().st_ino as u32;
+        let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (unix, _peer) = std::os::unix::net::UnixStream::pair().unwrap();
+
+        let found: Vec<u32> = network_sockets(std::process::id()).collect();
+        assert!(found.contains(&inode(&tcp)));
+        assert!(!found.contains(&inode(&unix)));
+        assert!(holds(std::process::id(), inode(&unix)));
     }
 
     #[test]

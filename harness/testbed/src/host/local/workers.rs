@@ -110,7 +110,8 @@ impl Workers {
                 continue;
             }
 
-            let held: Vec<u32> = process_table::sockets(stat.pid).collect();
+            // Many workers, such as our file layer, have only Unix sockets, and so need no list.
+            let held: Vec<u32> = process_table::network_sockets(stat.pid).collect();
             if must_list_sockets && !held.is_empty() {
                 self.sockets = listening_on(self.client_port, stat.pid);
                 must_list_sockets = false;

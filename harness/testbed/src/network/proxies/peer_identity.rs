@@ -245,20 +245,25 @@ const MAX_GAP: RawFd = 128;
 /// connection. This fast path takes tens of microseconds, but may miss a descriptor that comes
 /// after a gap.
 ///
-/// `accepted` is the connection's other end. The socket was opened just before it, so we start
-/// searching there.
+/// `accepted` is the connection's other end. The socket was opened just before it, so we search
+/// outward from there. It has the higher descriptor if a lower one was closed in between.
 pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4, accepted: RawFd) -> bool {
-    let mut gap = 0;
-    for descriptor in (0..accepted).rev().chain(accepted..) {
-        let own_end = getsockname::<SockaddrIn>(descriptor);
-        let is_unused = matches!(own_end, Err(Errno::EBADF));
-        gap = if is_unused && descriptor > accepted { gap + 1 } else { 0 };
-        if gap == MAX_GAP {
+    let mut last_used = accepted;
+    for distance in 1.. {
+        let below = Some(accepted - distance).filter(|below| *below >= 0);
+        let above = Some(accepted + distance).filter(|above| above - last_used <= MAX_GAP);
+        if below.is_none() && above.is_none() {
             break;
         }
 
-        if is_address(own_end, local) && is_address(getpeername(descriptor), remote) {
-            return true;
+        for descriptor in below.into_iter().chain(above) {
+            let own_end = getsockname::<SockaddrIn>(descriptor);
+            if !matches!(own_end, Err(Errno::EBADF)) {
+                last_used = last_used.max(descriptor);
+            }
+            if is_address(own_end, local) && is_address(getpeername(descriptor), remote) {
+                return true;
+            }
         }
     }
     false
@@ -314,6 +319,8 @@ fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<HeldS
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd as _;
+
     use super::*;
 
     fn v4(address: SocketAddr) -> SocketAddrV4 {
@@ -333,10 +340,11 @@ mod tests {
         let peers = PeerIdentifier::default();
         let caller = peers.identify(local, remote, None).unwrap();
         assert_eq!(caller, PeerIdentity::Known(Party::Clients));
-        assert!(is_own_socket(local, remote, 3));
-        assert!(!is_own_socket(remote, remote, 3), "both ends count");
+        assert!(is_own_socket(local, remote, 0));
+        assert!(is_own_socket(local, remote, ours.as_raw_fd() + 2 * MAX_GAP));
+        assert!(!is_own_socket(remote, remote, 0), "both ends count");
         drop(ours);
-        assert!(!is_own_socket(local, remote, 3));
+        assert!(!is_own_socket(local, remote, 0));
         // A process forked by another test holds a copy of the socket until it calls exec.
         while peers.identify(local, remote, None).unwrap() != PeerIdentity::Gone {}
     }
