@@ -83,7 +83,7 @@ def main() -> None:
         target = arguments.target or describe_readme_store(programs["old"], scratch)
         for seed in range(1, arguments.runs + 1):
             for name, program in programs.items():
-                run = measure(program, target, arguments.target or "store", seed, scratch)
+                run = measure(program, target, (arguments.target or "store").partition("@")[0], seed, scratch)
                 results[name].append(run)
                 print(
                     f"{name}, seed {seed}: exit code {run.code}, {run.seconds:.1f} s, {run.faults} faults, "
