@@ -8,17 +8,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use splitbrain_history::operation::Value;
 
+use super::versions::Versions;
 use crate::description::{Request, Response};
 
 pub(super) const CONFLICT: u16 = 409;
 const PRECONDITION_FAILED: u16 = 412;
 
-/// Whether a store has reported a mismatch with status 412. All of its clients share this, and the
-/// preflight check causes a mismatch before the load begins.
+/// What a store's clients have learned together about its conflicts.
 #[derive(Default)]
 pub(crate) struct Conflicts {
+    /// Whether the store has reported a mismatch with status 412. The preflight check causes a
+    /// mismatch before the load begins.
     swap_gets_412: AtomicBool,
     create_gets_412: AtomicBool,
+    /// The versions with which we can cause a conflict.
+    pub(super) versions: Versions,
 }
 
 impl Conflicts {

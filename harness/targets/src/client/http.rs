@@ -17,14 +17,15 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{
     Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value, queue,
 };
-use splitbrain_record::Exchange;
+use splitbrain_record::{Exchange, Leaders};
 use splitbrain_results::secret;
 
 use super::answer::Answer;
-use super::conflicts::Conflicts;
+use super::conflicts::{CONFLICT, Conflicts};
 use super::connections::{Connections, is_for_node};
 use super::pages::{Listing, Page};
 use super::transcript::{self, Transcript};
+use super::versions::Versioned;
 use super::{curl, exchange, stream};
 use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION, Request, Response};
 use crate::{Client, Topology, template};
@@ -156,20 +157,26 @@ impl HttpClient {
             self.log_in(login, op, until).await?;
         }
 
-        // Some stores can only compare a key's version, not its value. Their request uses the
-        // `{version}` placeholder, so we must first read the key to find the expected value's
-        // version.
-        let mut version = Json::Null;
-        if let Op::CompareAndSet { key, expect, .. } = op
-            && request.names().contains(&"version")
-        {
-            match self.read_version(key, *expect, until).await? {
-                VersionRead::Expected(current) => version = current,
-                VersionRead::Mismatch(answer) => return Ok(*answer),
+        match op {
+            Op::CompareAndSet { expect, .. } if request.names().contains(&"version") => {
+                return self.compare_versions(request, op, *expect, until).await;
             }
+            Op::Delete { key } => self.conflicts.versions.forget(key),
+            _ => {}
         }
 
-        let (answer, next) = self.fetch(request, op, &version, until).await?;
+        // Some operations take two requests, such as a lock that needs a lease.
+        let mut prepared = Json::Null;
+        if let Some(prepare) = &request.prepare {
+            let response = self.ask(prepare, op, &Json::Null, until).await.map_err(unprepared)?;
+            let answer = self.fields(prepare, op, &response).map_err(unprepared)?;
+            if answer.done == Some(false.into()) {
+                return Ok(answer);
+            }
+            prepared = answer.value.unwrap_or_default();
+        }
+
+        let (answer, next) = self.fetch(request, op, &prepared, until).await?;
         if next.is_none() {
             return Ok(answer);
         }
@@ -205,6 +212,11 @@ impl HttpClient {
             _ => self.fields(request, op, &response)?,
         };
         self.advance_session(&response);
+        if request.version.is_some()
+            && matches!(op, Op::Read { consistency: Consistency::Linearizable, .. })
+        {
+            self.record_version(request, op, &answer, &response)?;
+        }
 
         let is_listing = matches!(op, Op::List { .. } | Op::ReadList { .. });
         Ok((answer, if is_listing { Page::after(request, &response) } else { None }))
@@ -251,15 +263,51 @@ impl HttpClient {
         Ok(())
     }
 
-    /// Prepares a compare-and-set for a store that compares versions instead of values. Reads the
-    /// key, and returns its version if its value is `expect`. Otherwise returns the response for a
-    /// mismatched compare-and-set. If the read fails, the error is the compare-and-set's outcome.
-    async fn read_version(
+    /// Executes a compare-and-set on a store that compares versions instead of values. We must first
+    /// read the key, to find the expected value's version.
+    async fn compare_versions(
         &mut self,
-        key: &Key,
+        request: &Request,
+        op: &Op,
         expect: Option<Value>,
         until: Instant,
-    ) -> Result<VersionRead, Outcome> {
+    ) -> Result<Answer, Outcome> {
+        let key = op.key();
+        // With many leaders, each node may count its own versions.
+        if self.description.general.leaders != Leaders::Many {
+            self.conflicts.versions.track(key);
+        }
+
+        // Look this up before the read, so that it can't be newer than what the read finds.
+        let earlier = self.conflicts.versions.version_of(key, expect);
+        let current = self.read_version(key, until).await?;
+        if current.value == expect {
+            return Ok(self.fetch(request, op, &current.version, until).await?.0);
+        }
+
+        let mismatch = Answer {
+            done: Some(false.into()),
+            value: Some(json!(current.value)),
+            ..Answer::default()
+        };
+        let Some(outdated) = earlier.filter(|version| *version != current.version) else {
+            return Ok(mismatch);
+        };
+
+        // Let the store refuse the write. If it does, our read says what the key held instead. Even a
+        // bare 409 is a refusal here, because we know of the conflict.
+        let result = self.fetch(request, op, &outdated, until).await;
+        let is_conflict = matches!(self.last.response, Some((CONFLICT, _)));
+        match result {
+            Ok((answer, _)) if answer.done == Some(true.into()) => Ok(answer),
+            Err(unknown @ Outcome::Info(_)) if !is_conflict => Err(unknown),
+            _ => Ok(mismatch),
+        }
+    }
+
+    /// Reads a key before a compare-and-set. If the read fails, the error is the compare-and-set's
+    /// outcome.
+    async fn read_version(&mut self, key: &Key, until: Instant) -> Result<Versioned, Outcome> {
         let description = self.description.clone();
         let read = Op::Read { key: key.clone(), consistency: Consistency::Linearizable };
         let request = request_of(&description, &read).ok_or_else(not_read)?;
@@ -267,18 +315,30 @@ impl HttpClient {
             self.ask(request, &read, &Json::Null, until).await.map_err(after_failed_read)?;
         let answer = self.fields(request, &read, &response).map_err(after_failed_read)?;
 
-        match answer.outcome(&read, &response.text) {
-            Outcome::Ok(Reply::Read(value)) if value == expect => {
-                let version =
-                    request.version.as_ref().map(|at| response.find(at)).unwrap_or_default();
-                // A key without a version, such as an absent key, gets version 0.
-                Ok(VersionRead::Expected(if version.is_null() { json!(0) } else { version }))
-            }
-            Outcome::Ok(_) => {
-                Ok(VersionRead::Mismatch(Box::new(Answer { done: Some(false.into()), ..answer })))
-            }
-            outcome => Err(after_failed_read(outcome)),
-        }
+        self.record_version(request, &read, &answer, &response).map_err(after_failed_read)
+    }
+
+    /// Remembers and returns the value and version that a read found. The error is the outcome for an
+    /// invalid response.
+    fn record_version(
+        &self,
+        request: &Request,
+        read: &Op,
+        answer: &Answer,
+        response: &Response,
+    ) -> Result<Versioned, Outcome> {
+        let value = match answer.outcome(read, &response.text) {
+            Outcome::Ok(Reply::Read(value)) => value,
+            outcome => return Err(outcome),
+        };
+
+        // A key without a version, such as an absent key, gets version 0.
+        let version = request.version.as_ref().map(|at| response.find(at)).unwrap_or_default();
+        let version = if version.is_null() { json!(0) } else { version };
+
+        let found = Versioned { value, version };
+        self.conflicts.versions.record(read.key(), found.clone());
+        Ok(found)
     }
 
     /// Saves the session position from a response, if it has one.
@@ -399,14 +459,6 @@ impl HttpClient {
     }
 }
 
-/// The result of reading a key before a version-based compare-and-set.
-enum VersionRead {
-    /// The key has the expected value, with this version.
-    Expected(Json),
-    /// The key has a different value. We use this as the compare-and-set's response.
-    Mismatch(Box<Answer>),
-}
-
 /// Returns a compare-and-set's outcome when the read before it didn't succeed. `read` is that
 /// read's outcome.
 ///
@@ -414,6 +466,13 @@ enum VersionRead {
 /// timed out. Only an invalid response keeps its outcome, because the history must show it.
 fn after_failed_read(read: Outcome) -> Outcome {
     if read.as_invalid().is_some() { read } else { not_read() }
+}
+
+/// Returns an operation's outcome when its `prepare` request didn't succeed. The operation itself was
+/// never sent, so it definitely failed. Only an invalid response must stay in the history.
+fn unprepared(prepare: Outcome) -> Outcome {
+    let is_uncertain = matches!(prepare, Outcome::Info(_)) && prepare.as_invalid().is_none();
+    if is_uncertain { Outcome::Fail(Reason::new("not-prepared")) } else { prepare }
 }
 
 /// Returns the outcome for a compare-and-set that we never sent, because we couldn't read its key.

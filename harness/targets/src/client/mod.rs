@@ -11,7 +11,8 @@
 //! `http` and `driver` implement [`Client`](super::Client), and `prefix` wraps either one to keep
 //! different runs' keys apart. `omissions` finds operation arguments that a target's request
 //! doesn't send, and `backup` serves final reads from a restored backup instead of the store.
-//! `transcript` keeps what both sides really said, for the reports.
+//! `transcript` keeps what both sides really said, for the reports, and `versions` lets a
+//! compare-and-set send an outdated version.
 
 pub mod advice;
 pub(crate) mod answer;
@@ -32,6 +33,7 @@ mod response;
 pub(crate) mod stream;
 pub mod tls;
 mod transcript;
+mod versions;
 
 pub use self::driver::Driver;
 pub use self::omissions::Omission;

@@ -115,6 +115,9 @@ pub struct Request {
     /// The keys that differ when a compare-and-set expects an absent key; `{}` if none do. Without
     /// `create`, these operations are never sent.
     pub create: Option<Box<Request>>,
+    /// A request that is sent first, such as one that creates a lease. Its `value` becomes `{prepared}`.
+    /// If its `done` does not hold, the operation is refused.
+    pub prepare: Option<Box<Request>>,
     /// The JSON for a transaction's condition that `{key}` has `{value}`.
     pub condition: Option<Json>,
     /// The JSON for a transaction's condition that `{key}` is absent; by default `condition` with
@@ -297,6 +300,7 @@ impl Request {
         for json in self.body.iter().chain(conditions).chain(self.steps.values()) {
             names.extend(template::names_in(json));
         }
+        names.extend(self.prepare.iter().flat_map(|prepare| prepare.names()));
         names
     }
 
