@@ -15,6 +15,7 @@
 //! - [`installed`] finds what `splitbrain install` unpacked, and `programs` finds a target's
 //!   programs.
 //! - [`client`] sends a workload's operations, over HTTP or through a driver.
+//! - [`value_size`] pads the values that clients write.
 //! - `direct` sends the harness's own requests, and `status_probe` interprets a node's status.
 //! - [`disk`] is the protocol for a node's disk fault layer.
 
@@ -41,6 +42,7 @@ mod status;
 mod status_probe;
 pub mod template;
 mod topology;
+pub mod value_size;
 
 use async_trait::async_trait;
 pub use replaced::OWN_PROGRAM;

@@ -27,6 +27,7 @@ use super::template::words::CommandLine;
 use super::template::{self, Placeholder, shell};
 use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
 use crate::template::TemplateError;
+use crate::value_size;
 
 /// The placeholder values from one node's point of view.
 pub(super) struct Names<'a> {
@@ -182,7 +183,7 @@ impl Names<'_> {
 
     fn setting(&self, name: &str) -> Option<String> {
         let value = self.spec.settings.get(name).or_else(|| self.spec.set.get(name))?;
-        Some(template::setting(value))
+        Some(value_size::placeholder(name, value))
     }
 
     /// Expands a list name such as `others.dial` into item names such as `n2.dial`. Returns `None`
@@ -387,7 +388,7 @@ impl Names<'_> {
         if parsed.comment.is_some() {
             return Err(TemplateError::CommentInSetting(name.to_string()));
         }
-        Ok(parsed.words.iter().map(|word| template::setting(&word.text)).collect())
+        Ok(parsed.words.iter().map(|word| value_size::placeholder(name, &word.text)).collect())
     }
 
     /// Expands a command line into a program and its arguments.

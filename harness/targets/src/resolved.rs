@@ -43,6 +43,7 @@ use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topolo
 use crate::no_proxy;
 use crate::processes::Settings;
 use crate::template::TemplateError;
+use crate::value_size;
 
 /// The occasion on which a node starts, which decides its command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -99,7 +100,8 @@ impl Target {
         let patched = description.with(&settings).map_err(unusable)?;
         let programs = Programs::locate(spec, &patched)?;
         let located = programs.expand(patched).map_err(unusable)?;
-        let description = located.with_constants(&settings).map_err(unusable)?;
+        let constants = value_size::with_largest(settings.clone());
+        let description = located.with_constants(&constants).map_err(unusable)?;
 
         // Look for the driver last. If the store is missing too, installing it also builds the
         // driver.

@@ -4,7 +4,7 @@ about: "the built-in store: one leader, one per shard, many or none; every safeg
 set:
   profile: { default: raft, about: a named set of all safeguards }
   bug: { about: "a seeded bug, activated in the store's code" }
-  value-size: { about: "the number of bytes to which clients pad each value" }
+  value-size: { values: [0..65536], about: "the number of bytes to which clients pad each value" }
   writes:
     values: [timed-statements]
     about: every write is sent as a statement, which the store only runs until the client's timeout

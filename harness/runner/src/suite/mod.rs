@@ -52,7 +52,8 @@ use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Expect, KnownBug, RequiredEvidence, Symptom};
 use splitbrain_targets::description::Description;
-use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, VALUE_SIZE, like};
+use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, like};
+use splitbrain_targets::value_size::ValueSize;
 use splitbrain_targets::{KnownTargets, embedded};
 use splitbrain_workloads::WorkloadSpec;
 
@@ -348,8 +349,7 @@ impl Run {
         // A list only returns values, so it wouldn't reveal that a value moved to another key.
         let alters_keys = self.possible_faults().any(|spec| spec.fault.needs().alters_keys);
         // A list of large values soon exceeds what a store returns in one response.
-        let value_size = settings.get(VALUE_SIZE).and_then(|size| size.parse::<u64>().ok());
-        let has_large_values = value_size.is_some_and(|bytes| bytes >= 1_000);
+        let has_large_values = ValueSize::from_settings(&settings).largest() >= 1_000;
         if alters_keys || has_large_values {
             capabilities.retain(|capability| {
                 !matches!(capability, Capability::List | Capability::AtomicList)

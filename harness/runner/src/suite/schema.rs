@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_config::Schema;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::loading::{TargetSpec, VALUE_SIZE};
 
 use super::Suite;
 
@@ -35,7 +35,8 @@ fn settings(kind: &Description) -> Json {
     let mut keys = json!({ "nodes": { "type": "integer", "description": "The number of nodes." } });
     for (name, setting) in &kind.general.set {
         keys[name] = json!({ "description": setting.about });
-        if !setting.values.is_empty() {
+        // The values of `value-size` are ranges, which an `enum` cannot express.
+        if !setting.values.is_empty() && name != VALUE_SIZE {
             // The allowed values are stored as strings, but a suite may write `1` as well as `"1"`.
             let numbers = setting.values.iter().filter_map(|value| value.parse::<u64>().ok());
             let strings = setting.values.iter().map(|value| json!(value));

@@ -15,6 +15,7 @@ use splitbrain_history::operation::{
 };
 use splitbrain_results::secret;
 
+use super::transcript::without_padding;
 use crate::template::plain;
 
 /// The fields in a successful response. Numbers may be given as strings.
@@ -57,7 +58,8 @@ pub(super) fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
 /// Returns the outcome for a response that reports success but is malformed. `text` is the whole
 /// response.
 pub(crate) fn malformed(text: &str) -> Outcome {
-    let text: String = secret::masked(text).trim().chars().take(200).map(printable).collect();
+    let masked = secret::masked(&without_padding(text));
+    let text: String = masked.trim().chars().take(200).map(printable).collect();
     Outcome::invalid(InvalidResponse::Form, if text.is_empty() { "an empty body" } else { &text })
 }
 
@@ -93,7 +95,8 @@ impl Answer {
         match self.reply(op) {
             Ok(reply) => Outcome::Ok(reply),
             Err(Invalid::Value(value)) => {
-                Outcome::invalid(InvalidResponse::Value, &secret::masked(&value.to_string()))
+                let text = secret::masked(&without_padding(&value.to_string()));
+                Outcome::invalid(InvalidResponse::Value, &text)
             }
             Err(Invalid::Form) => malformed(text),
         }

@@ -10,8 +10,8 @@ use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, Value
 
 use super::http::{HttpClient, request_of};
 use super::pages::Page;
-use crate::loading::spec::VALUE_SIZE;
 use crate::template;
+use crate::value_size::{self, ValueSize};
 
 impl HttpClient {
     /// Returns the value for the placeholder `name` in `op`'s request, or `None` if it has no
@@ -35,11 +35,12 @@ impl HttpClient {
                 "value",
                 Op::Write { value, .. }
                 | Op::CompareAndSet { value, .. }
-                | Op::Append { value, .. }
-                | Op::Send { value, .. }
-                | Op::WriteSiblings { value, .. }
                 | Op::WriteGuarded { value, .. },
             ) => text(&self.padded(*value)),
+            (
+                "value",
+                Op::Append { value, .. } | Op::Send { value, .. } | Op::WriteSiblings { value, .. },
+            ) => text(&self.padded_element(*value)),
             // The first key after this prefix's range: `k0` for `k/`.
             ("after", Op::List { prefix, .. } | Op::Watch { prefix, .. }) => {
                 text(&range_end(prefix))
@@ -67,6 +68,10 @@ impl HttpClient {
             ("from", Op::Watch { from, .. } | Op::Poll { from, .. }) => text(from),
             ("wait-ms", Op::Watch { wait_ms, .. }) => text(wait_ms),
             ("ttl-ms", Op::Acquire { ttl_ms, .. }) => text(ttl_ms),
+            ("ttl-s", Op::Acquire { ttl_ms, .. }) => text(&ttl_ms.div_ceil(1000)),
+            // With as many digits as the highest token, text order is numeric order.
+            ("padded-token", Op::WriteGuarded { token, .. }) => text(&format!("{:020}", token.0)),
+            ("prepared", _) if !version.is_null() => Some(version.clone()),
             (
                 "token",
                 Op::Renew { token, .. }
@@ -88,12 +93,14 @@ impl HttpClient {
         }
     }
 
-    /// Formats a value, padded with leading zeros to the `value-size` setting.
+    /// Formats a key's value, padded as the `value-size` setting asks.
     fn padded(&self, value: Value) -> String {
-        let size = self.settings.get(VALUE_SIZE).and_then(|size| size.parse().ok());
-        let digits = value.0.unsigned_abs().to_string();
-        let zeros = "0".repeat(size.unwrap_or(0usize).saturating_sub(digits.len()));
-        format!("{}{zeros}{digits}", if value.0 < 0 { "-" } else { "" })
+        ValueSize::from_settings(&self.settings).pad(value)
+    }
+
+    /// Like [`HttpClient::padded`], for one of several values under a key.
+    fn padded_element(&self, value: Value) -> String {
+        ValueSize::from_settings(&self.settings).pad_element(value)
     }
 
     /// Returns the value for a placeholder that stays constant during a run.
@@ -101,7 +108,7 @@ impl HttpClient {
         Some(Json::String(match name {
             "cluster" => self.topology.token.clone(),
             "cluster.password" => self.topology.password.clone()?,
-            _ => template::setting(self.settings.get(name)?),
+            _ => value_size::placeholder(name, self.settings.get(name)?),
         }))
     }
 
@@ -167,7 +174,7 @@ impl HttpClient {
                 Step::Write(_, value) => ("write", Some(self.padded(*value))),
                 Step::Delete(_) => ("delete", None),
                 Step::Increment(_, by) => ("increment", Some(by.to_string())),
-                Step::Append(_, value) => ("append", Some(self.padded(*value))),
+                Step::Append(_, value) => ("append", Some(self.padded_element(*value))),
             };
             list.push(self.expand_item(request.steps.get(kind)?, step.key(), value));
         }

@@ -1,6 +1,9 @@
 //! Keeps the text of one operation's requests and responses, so that a report can show what the store
 //! really said.
 
+use std::borrow::Cow;
+
+use memchr::memmem;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, ETAG, HeaderName, LINK, LOCATION};
 use splitbrain_record::{Exchange, units};
 use splitbrain_results::secret;
@@ -15,6 +18,12 @@ const KEPT: usize = 500;
 
 /// How many bytes around a cut we search for secrets, since half a secret would not be recognized.
 const MASKED: usize = 8 << 10;
+
+/// What a padded value repeats: a zero, or three zeros in Base64.
+const PADDING: [&str; 2] = ["0", "MDAw"];
+
+/// How many repetitions we take for padding.
+const PADDING_MIN: usize = 100;
 
 /// The last exchanges of one operation.
 #[derive(Default)]
@@ -81,15 +90,46 @@ fn joined(head: &str, body: &str) -> String {
     format!("{} {}", abridged(head), abridged(body)).trim_end().to_string()
 }
 
-/// Masks a text's secrets, and cuts out the middle if it is long.
+/// Replaces the padding of large values with its length, as in `[0 x 49,999]7`.
+pub(super) fn without_padding(text: &str) -> Cow<'_, str> {
+    PADDING.into_iter().fold(Cow::Borrowed(text), collapse)
+}
+
+/// Replaces each long run of `unit`.
+fn collapse<'t>(text: Cow<'t, str>, unit: &str) -> Cow<'t, str> {
+    if text.len() < PADDING_MIN {
+        return text;
+    }
+
+    let run = unit.repeat(PADDING_MIN);
+    let mut collapsed = String::new();
+    let mut rest = &*text;
+    while let Some(start) = memmem::find(rest.as_bytes(), run.as_bytes()) {
+        // Skipping whole runs first is much faster than skipping each unit.
+        let mut after = &rest[start..];
+        while let Some(shorter) = after.strip_prefix(&run).or_else(|| after.strip_prefix(unit)) {
+            after = shorter;
+        }
+
+        let repetitions = (rest.len() - start - after.len()) / unit.len();
+        collapsed += &format!("{}[{unit} x {}]", &rest[..start], units::count(repetitions as u64));
+        rest = after;
+    }
+    if collapsed.is_empty() { text } else { Cow::Owned(collapsed + rest) }
+}
+
+/// Masks a text's secrets, and cuts out the middle if it is long even without its padding.
 pub(super) fn abridged(text: &str) -> String {
+    let size = text.len();
+    let text = &*without_padding(text);
+
     let start = secret::masked(first(text, MASKED));
     if text.len() <= MASKED && start.len() <= 2 * KEPT {
         return start;
     }
 
     let end = secret::masked(last(text, MASKED));
-    let size = units::counted(text.len() as u64, "byte");
+    let size = units::counted(size as u64, "byte");
     format!("{} [... {size} in all ...] {}", first(&start, KEPT), last(&end, KEPT))
 }
 
@@ -113,6 +153,12 @@ mod tests {
         let abridged = abridged(&text);
         assert!(!abridged.contains("zq8"), "{abridged}");
         assert!(abridged.contains("bytes in all") && abridged.ends_with("more"), "{abridged}");
+    }
+
+    #[test]
+    fn padding_is_replaced_with_its_length() {
+        let text = format!("1000 é{}7 {}Nw==", "0".repeat(49_999), "MDAw".repeat(150));
+        assert_eq!(abridged(&text), "1000 é[0 x 49,999]7 [MDAw x 150]Nw==");
     }
 
     #[test]

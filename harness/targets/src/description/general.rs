@@ -75,7 +75,8 @@ pub struct General {
 pub struct Setting {
     /// The default value; empty for none.
     pub default: String,
-    /// The allowed values; empty for any.
+    /// The allowed values; empty for any. For `value-size`, a range such as `1..4000` allows every size
+    /// in it.
     pub values: Vec<String>,
     /// What the value counts, such as nodes. The cluster size then limits the value.
     pub counts: Option<Quantity>,

@@ -49,7 +49,7 @@ pub const DEFAULT_NODES: u16 = 3;
 /// The setting for the number of nodes that can join later.
 pub const SPARES: &str = "spares";
 
-/// The setting that makes clients pad each value with leading zeros, to this many bytes.
+/// The setting that makes clients pad values; see [`crate::value_size`].
 pub const VALUE_SIZE: &str = "value-size";
 
 /// The setting for `{cluster.password}`, which may be empty.

@@ -6,8 +6,11 @@ use splitbrain_config::{Path, Problem, Problems, one_of, similar};
 use splitbrain_faults::Feature;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::{Description, Quantity, Scope, Setting, keys};
-use splitbrain_targets::loading::{NameChecker, SPARES, TargetSpec, builtin_check, like, problems};
-use splitbrain_targets::template::mistakes;
+use splitbrain_targets::loading::{
+    NameChecker, SPARES, TargetSpec, VALUE_SIZE, builtin_check, like, problems,
+};
+use splitbrain_targets::template::{self, mistakes};
+use splitbrain_targets::value_size::ValueSize;
 
 use super::names::{Clusters, Configured, all_faults};
 use crate::suite::fault::FaultSpec;
@@ -107,7 +110,11 @@ fn check_settings(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
         };
 
         let path = path.key(name);
-        check_value(problems, &path, name, value, setting);
+        if name == VALUE_SIZE {
+            check_value_size(problems, &path, value, setting);
+        } else {
+            check_value(problems, &path, name, value, setting);
+        }
         check_nodes(problems, &path, name, value, setting, spec);
     }
 }
@@ -129,6 +136,28 @@ fn check_value(problems: &mut Problems, path: &Path, name: &str, value: &str, se
             .add(path.clone(), format!("`{name}` is not a number: `{value}`"))
             .label(format!("expected a whole number, such as {}", setting.default))
             .help(meaning(name, setting));
+    }
+}
+
+/// Checks that `value-size` is a size or a range, within what the target allows.
+fn check_value_size(problems: &mut Problems, path: &Path, value: &str, setting: &Setting) {
+    // A value such as `{env.SIZE}` is only known when the run starts.
+    if value.is_empty() || !template::names(value).is_empty() {
+        return;
+    }
+
+    match value.parse::<ValueSize>() {
+        Ok(size) if size.is_allowed_by(setting) => {}
+        Ok(size) => {
+            problems
+                .add(path.clone(), format!("the target does not allow `{VALUE_SIZE}: {size}`"))
+                .help(format!("choose a size within {}", setting.values.join(" or ")));
+        }
+        Err(error) => {
+            problems
+                .add(path.clone(), format!("`{VALUE_SIZE}` is not a size: `{value}`"))
+                .help(error.to_string());
+        }
     }
 }
 
