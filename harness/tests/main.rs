@@ -78,3 +78,4 @@ mod typed_input;
 mod untrusted_input;
 mod user_checks;
 mod user_commands;
+mod value_sizes;

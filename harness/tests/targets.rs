@@ -290,7 +290,7 @@ fn init_writes_a_valid_suite() {
     let (code, text) = splitbrain(directory.path(), &args);
     assert_eq!(code, 0, "{text}");
     let suite = fs::read_to_string(directory.path().join("first.yaml")).unwrap();
-    for found in ["value: /value", "role: /role", "epoch: /epoch"] {
+    for found in ["value: /value", "role: /role", "epoch: /epoch", "value-size:"] {
         assert!(suite.contains(found), "no {found} in\n{suite}");
     }
     let (code, text) = splitbrain(directory.path(), &["validate", "first.yaml"]);

@@ -16,7 +16,9 @@ use splitbrain_targets::client::connections::Connections;
 use splitbrain_targets::client::exchange::send;
 use splitbrain_targets::client::tls::Tls;
 use splitbrain_targets::description::{Description, Request, Response};
+use splitbrain_targets::loading::VALUE_SIZE;
 use splitbrain_targets::template::words;
+use splitbrain_targets::value_size::{LARGE_VALUE, ValueSize};
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::{DataDir, Testbed as _};
 use tokio::time::sleep;
@@ -29,6 +31,10 @@ use crate::suite::plan::PlannedRun;
 /// The value to write. It's unlikely to appear in a response by coincidence.
 const MARKER: &str = "774411";
 
+/// The value sizes to try. Limits are often powers of two, and may apply to the whole request, so each
+/// size leaves some room below one.
+const VALUE_SIZES: [u32; 7] = [900, 1_900, 3_900, 7_500, 15_000, 30_000, LARGE_VALUE];
+
 /// The request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -40,6 +46,9 @@ const AGREED_WITHIN: Duration = Duration::from_secs(3);
 
 /// How long we give followers to learn of the leader, and writes to take effect.
 const SETTLE: Duration = Duration::from_millis(500);
+
+/// How long we retry a large value, so that we don't take a lagging replica for a size limit.
+const STORED_WITHIN: Duration = Duration::from_secs(2);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -56,6 +65,8 @@ pub struct Unfinished {
 pub struct Probed {
     /// Whether the local nodes accepted writes without keeping any file in `{data}`.
     pub is_data_empty: bool,
+    /// The size of the largest padded value that we could read back, if any.
+    pub largest_value: Option<u32>,
 }
 
 /// Starts `plan`'s cluster, and adds what we learn to `target`, the description that it came from.
@@ -71,7 +82,7 @@ pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<Probed
         let inspected = store.inspect(pool, target).await;
 
         let is_data_empty = !is_compose && !has_data(&run.cluster).await;
-        Ok(inspected.map(|()| Probed { is_data_empty }))
+        Ok(inspected.map(|largest_value| Probed { is_data_empty, largest_value }))
     });
     inspected.map_err(|error| Unfinished { key, error })?
 }
@@ -103,7 +114,8 @@ struct Success {
 }
 
 impl Store<'_> {
-    async fn inspect(&self, pool: &Pool, target: &mut Json) -> Result<(), Unfinished> {
+    /// Adds what we learn to `target`. Returns the size of the largest value that works.
+    async fn inspect(&self, pool: &Pool, target: &mut Json) -> Result<Option<u32>, Unfinished> {
         let operations = match target["driver"].as_str() {
             Some(line) => {
                 let tried = self.try_driver(pool, line).await;
@@ -115,7 +127,56 @@ impl Store<'_> {
         // Even if the operations don't work yet, the user won't have to find the status fields.
         let only_writer = *operations.as_ref().unwrap_or(&None);
         let status = self.inspect_status(target, only_writer).await;
-        operations.and(status)
+        operations.and(status)?;
+
+        // This comes last, because a large value may crash the store. A driver pads values itself.
+        if target["driver"].is_string() {
+            return Ok(None);
+        }
+        Ok(self.inspect_value_size(target).await)
+    }
+
+    /// Writes larger and larger values, and declares `value-size` if any works. Returns the largest
+    /// size that does.
+    async fn inspect_value_size(&self, target: &mut Json) -> Option<u32> {
+        let mut largest = None;
+        for size in VALUE_SIZES {
+            if !self.stores_value(&target["http"], size).await {
+                break;
+            }
+            largest = Some(size);
+        }
+
+        let setting = match largest? {
+            LARGE_VALUE => json!({ "about": "the number of bytes to which clients pad values" }),
+            limit => json!({ "values": [ValueSize::up_to(limit).to_string()] }),
+        };
+        target["set"] = json!({ VALUE_SIZE: setting });
+        largest
+    }
+
+    /// Returns whether some node accepts a value of this size, and returns it unchanged.
+    async fn stores_value(&self, requests: &Json, size: u32) -> bool {
+        let key = format!("splitbrain{size}");
+        let value = "0".repeat(size as usize - MARKER.len()) + MARKER;
+        let at = requests["read"]["value"].as_str().unwrap_or_default();
+
+        let deadline = Instant::now() + STORED_WITHIN;
+        while Instant::now() < deadline {
+            for &node in &self.nodes {
+                let write = self.call_with(node, &requests["write"], &key, &value).await;
+                if !write.is_ok_and(|write| is_2xx(&write)) {
+                    continue;
+                }
+
+                let read = self.call(node, &requests["read"], &key).await;
+                if read.is_ok_and(|read| fields::text(&read, at) == value) {
+                    return true;
+                }
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        false
     }
 
     async fn try_driver(&self, pool: &Pool, line: &str) -> anyhow::Result<()> {
@@ -251,9 +312,24 @@ impl Store<'_> {
     /// Sends one of the target's requests to a node. We replace `{key}` with `key`, and any other
     /// placeholder with the [`MARKER`].
     async fn call(&self, node: NodeId, request: &Json, key: &str) -> anyhow::Result<Response> {
+        self.call_with(node, request, key, MARKER).await
+    }
+
+    /// Like [`Store::call`], with another `{value}`.
+    async fn call_with(
+        &self,
+        node: NodeId,
+        request: &Json,
+        key: &str,
+        value: &str,
+    ) -> anyhow::Result<Response> {
         let base = format!("http://{}", self.topology.nodes[&node].client);
         let request: Request = splitbrain_config::from_json(request)?;
-        let values = |name: &str| Some(json!(if name == "key" { key } else { MARKER }));
+        let values = |name: &str| match name {
+            "key" => Some(json!(key)),
+            "value" => Some(json!(value)),
+            _ => Some(json!(MARKER)),
+        };
         let client = self.connections.client();
         let builder = request.build(client, (&base, &Default::default()), &values, TIMEOUT);
         let built = builder.context("there is no request")?.build()?;

@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_runner::suite;
 
 /// The target's keys, in the order and the paragraphs in which a person would write them.
-const PARAGRAPHS: [&[&str]; 3] = [
+const PARAGRAPHS: [&[&str]; 4] = [
     &[
         "like",
         "compose",
@@ -18,6 +18,7 @@ const PARAGRAPHS: [&[&str]; 3] = [
         "leaders",
     ],
     &["status", "leader", "id", "role", "leader-roles", "epoch", "applied", "committed"],
+    &["set"],
     &["driver", "http", "redirect", "fails"],
 ];
 

@@ -26,6 +26,7 @@ use splitbrain_runner::probe::store::{Probed, Unfinished, probe};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::loading::ports_in;
+use splitbrain_targets::value_size::LARGE_VALUE;
 use splitbrain_targets::{embedded, template};
 use splitbrain_testbed::host::compose::guess;
 use splitbrain_testbed::host::compose::project::Project;
@@ -314,6 +315,9 @@ fn describe_findings(target: &Json, probed: Option<&Probed>) -> String {
     if read.is_object() {
         add("value", &format!("at {value} in the response to a read"));
     }
+    if let Some(probed) = probed.filter(|_| read.is_object()) {
+        add("size", &describe_value_size(probed.largest_value));
+    }
     if let Some(matcher) = read.get("absent") {
         add("absent", &format!("a read of a missing key gets {matcher}"));
     }
@@ -346,6 +350,19 @@ fn describe_findings(target: &Json, probed: Option<&Probed>) -> String {
         );
     }
     text
+}
+
+/// Says which values the tests will write, given the largest one that the probe could read back.
+fn describe_value_size(largest: Option<u32>) -> String {
+    let Some(largest) = largest else {
+        return "a value padded with zeros did not come back unchanged, so tests write only small numbers".to_string();
+    };
+
+    let size = units::counted(largest.into(), "byte");
+    if largest < LARGE_VALUE {
+        return format!("values of {size} work, but the next size that we tried does not");
+    }
+    format!("values of {size} work")
 }
 
 /// Builds the target for a store that a Compose file starts: its nodes, their client ports, and the
