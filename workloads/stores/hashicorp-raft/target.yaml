@@ -4,6 +4,7 @@ about: a key-value store on the Go library hashicorp/raft
 set:
   snapshot-entries: { default: "8192", about: "the number of entries between snapshots, and of older entries that the log retains" }
   heartbeat-fast-path: { default: "true", values: ["true", "false"], about: whether heartbeats are handled outside the main thread }
+  value-size: { about: "the number of bytes to which clients pad each value" }
 run: >-
   raft-kv --id {node} --client {client} --peer {peer} --data {data}
   --members {all.node}={all.advertised} --snapshot-entries {snapshot-entries}

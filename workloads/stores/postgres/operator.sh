@@ -82,6 +82,10 @@ tables)
     query "$HOST" "$PORT" '
         CREATE TABLE IF NOT EXISTS pairs (key text COLLATE "C" PRIMARY KEY, value bigint);
         CREATE TABLE IF NOT EXISTS lists (key text PRIMARY KEY, items bigint[])'
+    # Values are integers, so the padding has its own column. External storage is not compressed.
+    [ -z "$VALUE_SIZE" ] || query "$HOST" "$PORT" "
+        ALTER TABLE pairs ADD IF NOT EXISTS padding text GENERATED ALWAYS AS (lpad(value::text, $VALUE_SIZE, '0')) STORED;
+        ALTER TABLE pairs ALTER padding SET STORAGE EXTERNAL"
     ;;
 start)
     shift
@@ -126,7 +130,7 @@ backup)
         pg_ctl start -D "$copy/data" -l "$copy/log" \
             -o "-c listen_addresses= -c unix_socket_directories=$copy -c synchronous_standby_names="
     } >backup.log 2>&1 || { cat backup.log "$copy/log"; exit 1; }
-    psql -X -A -t -F ' ' -h "$copy" -p "$PORT" -U postgres -c 'SELECT * FROM pairs' </dev/null
+    psql -X -A -t -F ' ' -h "$copy" -p "$PORT" -U postgres -c 'SELECT key, value FROM pairs' </dev/null
     pg_ctl stop -s -m immediate -D "$copy/data"
     rm -r "$copy"
     ;;

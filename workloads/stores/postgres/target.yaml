@@ -30,6 +30,7 @@ set:
     values: [stay]
     about: "with `stay`, no client moves to the primary, so standbys get their share of the read-only transactions"
   options: { about: "extra server options, such as `-c fsync=off`" }
+  value-size: { about: "the number of bytes of padding that the server adds to each key's row" }
   password: { default: random, about: "the password, which may be empty; `random` is a new one for each run" }
 survives: power-failure
 run: sh {folder}/operator.sh start [{options}...]
@@ -91,6 +92,7 @@ vars:
   RETURN: "{return}"
   UPSTREAM: n1
   RECOVERY: "{recovery}"
+  VALUE_SIZE: "{value-size}"
 
 tasks:
   vacuum-full: { steps: ["sh {folder}/operator.sh vacuum"], observe: "sh {folder}/operator.sh files" }

@@ -5,6 +5,7 @@ about: a key-value store on the Raft library PySyncObj
 set:
   version: { about: "an installed release other than the default; NAME@VERSION sets this" }
   snapshot-entries: { default: "5000", about: the log length at which a node takes a snapshot }
+  value-size: { about: "the number of bytes to which clients pad each value" }
 run: /usr/bin/python3 {folder}/server.py {client} {peer} {advertised} {others.advertised} {data} {snapshot-entries}
 include: [server.py]
 version: /usr/bin/python3 -c "import pysyncobj.version as v; print(v.VERSION)"

@@ -6,6 +6,7 @@ set:
   bug:
     values: [forgotten-vote, figure-8]
     about: a restarted node has its term but not its vote; or a leader commits old entries by counting copies
+  value-size: { about: "the number of bytes to which clients pad each value" }
 run: python3 {folder}/server.py {node} {client} {peer} {others.node}={others.dial} {data} [{bug}]
 include: [server.py]
 install: install Python 3
