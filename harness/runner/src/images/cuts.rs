@@ -4,7 +4,8 @@
 //! Most operations are the same few over and over, so we also sort the cuts into *classes*, by their
 //! loss, their operation and the file that the node used before. For example, kills just before an
 //! append to `wal/3.wal` and to `wal/7.wal` are in one class. Within a class, cuts differ in their
-//! *context*, such as whether a write was just acknowledged. Both only decide the order of the tests.
+//! *context*, such as whether a write was just acknowledged or the node is in a
+//! [transition](super::transitions). Both only decide the order of the tests.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
@@ -49,6 +50,8 @@ pub struct Cut {
     pub class: u64,
     /// A hash of the class, and of what else was going on.
     pub context: u64,
+    /// The kind of rare transition that the node is in. Cuts with the same context share it.
+    pub transition: Option<u64>,
 }
 
 /// What a search can use from a recorded run.
@@ -186,6 +189,7 @@ impl<'a> Cutter<'a> {
     ) {
         let Track { replay, outline } = &tracks[&node];
         let (class, context) = self.classify(outline, node, time, operation.as_ref());
+        let transition = self.timeline.transition(node, self.timeline.zero.to_run(time));
         let mut mapped = tracks.values().flat_map(|track| &track.outline.mapped);
         let can_kill = !mapped.any(|period| period.contains(&time));
 
@@ -200,9 +204,9 @@ impl<'a> Cutter<'a> {
                 if let Loss::File(_, part) = loss { Some(discriminant(&part)) } else { None };
             let victim = (name.map(|name| self.kind_of(outline, name)), part);
             let class = hash((class, discriminant(&loss)));
-            let context = hash((class, context, victim));
+            let context = hash((class, context, victim, transition));
 
-            let cut = Cut { moment: self.moments.len(), loss, crash, class, context };
+            let cut = Cut { moment: self.moments.len(), loss, crash, class, context, transition };
             self.cuts.groups.entry(context).or_default().push(cut);
             self.cuts.count += 1;
         }
@@ -240,7 +244,6 @@ impl<'a> Cutter<'a> {
             past.operation,
             past.files,
             acknowledged > timeline.acknowledged(past.at),
-            timeline.is_in_task(node, at),
             recovery.map(|seed| seed.0),
         ));
 

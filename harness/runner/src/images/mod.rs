@@ -24,6 +24,7 @@ mod restore;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod transitions;
 
 pub use self::cuts::{Cut, Cuts, FileOperation};
 pub use self::recorded::RecordedRun;

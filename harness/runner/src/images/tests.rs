@@ -155,6 +155,7 @@ fn record(program: &[(Name, Call)]) -> Recorded {
         load_began: Micros(0),
         acknowledgements: Vec::new(),
         tasks: Vec::new(),
+        transitions: Vec::new(),
         head_start: None,
     };
     let path = directory.path().join("recording");

@@ -19,6 +19,7 @@ use splitbrain_results::input;
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::clock::{Clock, micros};
 
+use super::transitions::{self, Transition};
 use crate::suite::plan::PlannedRun;
 
 /// How long the last node to restart may wait, in addition to the time that the cluster's first
@@ -42,6 +43,7 @@ pub(super) struct Timeline {
     pub acknowledgements: Vec<Micros>,
     /// Each task with its node.
     pub tasks: Vec<(NodeId, Range<Micros>)>,
+    pub transitions: Vec<Transition>,
     /// How long the last node to restart may wait for the others; `None` if all must start together.
     pub head_start: Option<Micros>,
 }
@@ -66,8 +68,10 @@ impl Timeline {
         };
         acknowledgements.sort_unstable();
 
+        let behind = description.launch.snapshots.as_ref().map(|snapshots| snapshots.behind());
         Ok(Timeline {
             zero,
+            transitions: transitions::find(events, &acknowledgements, behind),
             period: period(plan, description, events, history).context("the load never ended")?,
             load_began: time_of(events, Phase::Load).context("the load never began")?,
             acknowledgements,
@@ -84,6 +88,12 @@ impl Timeline {
     /// Counts the acknowledgements up to a crash at this time.
     pub(super) fn acknowledged(&self, at: Micros) -> usize {
         self.acknowledgements.partition_point(|time| *time <= at)
+    }
+
+    /// Returns the kind of transition that a node is in, if any.
+    pub(super) fn transition(&self, node: NodeId, at: Micros) -> Option<u64> {
+        let mut own = self.transitions.iter().filter(|transition| transition.node == node);
+        own.rfind(|transition| transition.period.contains(&at)).map(|transition| transition.kind)
     }
 
     pub(super) fn is_in_task(&self, node: NodeId, at: Micros) -> bool {

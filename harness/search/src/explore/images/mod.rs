@@ -2,8 +2,9 @@
 //! next.
 //!
 //! For example, we record a run in which nodes restart and compact their files, and queue all its
-//! cuts. When an image has passed, we may start from it again and record the recovery, whose cuts we
-//! queue too. Once most classes have had a turn, we record another run.
+//! cuts. Those during a compaction get a lane of their own, so that even a short search tries some.
+//! When an image has passed, we may start from it again and record the recovery, whose cuts we queue
+//! too. Once most classes have had a turn, we record another run.
 //!
 //! The runner does the recording, cuts the images and recovers from them; see
 //! [`splitbrain_runner::images`].
@@ -17,7 +18,7 @@ use std::sync::Arc;
 
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Crash, CrashImage, Examination, RunResult};
-use splitbrain_runner::images::{Cuts, ImageData, Imaging, Source};
+use splitbrain_runner::images::{Cut, Cuts, ImageData, Imaging, Source};
 use splitbrain_runner::suite::plan::PlannedRun;
 
 pub(super) use self::coverage::{
@@ -47,9 +48,11 @@ const ORIGINS_MAX: usize = 500;
 /// The kinds of work that share the search's time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lane {
+    /// Audits the images in which the node is in a rare transition, such as a snapshot's installation.
+    Transitions,
     /// Starts only the crashed node, once for each context.
     LoneStarts,
-    /// Audits the images of an ordinary run.
+    /// Audits the other images of an ordinary run.
     Images,
     /// Records the recovery from an image that passed, once for each context.
     Recoveries,
@@ -58,14 +61,19 @@ enum Lane {
 }
 
 impl Lane {
-    const ALL: [Lane; 4] =
-        [Lane::LoneStarts, Lane::Images, Lane::Recoveries, Lane::ImagesOfRecoveries];
+    const ALL: [Lane; 5] = [
+        Lane::Transitions,
+        Lane::LoneStarts,
+        Lane::Images,
+        Lane::Recoveries,
+        Lane::ImagesOfRecoveries,
+    ];
 
     /// Returns the lane's share of the time.
     fn weight(self) -> f64 {
         match self {
             Lane::LoneStarts => 2.0,
-            Lane::Images => 4.0,
+            Lane::Transitions | Lane::Images => 4.0,
             Lane::Recoveries => 1.5,
             Lane::ImagesOfRecoveries => 3.0,
         }
@@ -74,7 +82,7 @@ impl Lane {
     fn examination(self) -> Examination {
         match self {
             Lane::LoneStarts => Examination::LoneStart,
-            Lane::Images | Lane::ImagesOfRecoveries => Examination::Audit,
+            Lane::Transitions | Lane::Images | Lane::ImagesOfRecoveries => Examination::Audit,
             Lane::Recoveries => Examination::Recording,
         }
     }
@@ -318,7 +326,7 @@ impl ImageSearch {
         let Some(lane) = lane.filter(|_| !trial.is_repetition()) else { return };
         let has_passed = trial.result == RunResult::Pass && trial.known.is_empty();
         match lane {
-            Lane::Images if has_passed && !origin.run.has_finished_writing => {
+            Lane::Transitions | Lane::Images if has_passed && !origin.run.has_finished_writing => {
                 self.queue_once(Lane::Recoveries, waiting)
             }
             // Only the whole cluster can tell whether the node is stuck, or waits for its peers.
@@ -381,11 +389,19 @@ impl ImageSearch {
         let starts_alone =
             lane == Lane::Images && plan.target.nodes > 1 && exploration.up_alone.is_some();
 
+        let firsts = cuts.groups.values().map(|group| group[0]);
+        let everyday: HashSet<u64> =
+            firsts.filter(|cut| cut.transition.is_none()).map(|cut| cut.class).collect();
+
         for (context, group) in cuts.groups {
             if starts_alone {
                 self.queue_once(Lane::LoneStarts, Waiting { cut: group[0], origin });
             }
-            let class = self.origins[origin].salted(group[0].class);
+            let (lane, class) = match transition_class(group[0], &everyday) {
+                Some(class) => (Lane::Transitions, class),
+                None => (lane, group[0].class),
+            };
+            let class = self.origins[origin].salted(class);
             self.work(lane).queue.push(
                 class,
                 context,
@@ -403,4 +419,10 @@ impl ImageSearch {
             self.work(lane).queue.push(class, context, [waiting]);
         }
     }
+}
+
+/// Returns the class in which a cut takes its turns, if it is in a transition. Each kind of transition
+/// has two: one for the `everyday` file operations, and one for those that only occur in transitions.
+fn transition_class(cut: Cut, everyday: &HashSet<u64>) -> Option<u64> {
+    cut.transition.map(|kind| kind ^ u64::from(everyday.contains(&cut.class)))
 }
