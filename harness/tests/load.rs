@@ -1,21 +1,24 @@
-//! Tests how we generate and measure load. The nodes only sleep, and a driver responds from memory
-//! after a given delay.
+//! Tests how we generate and measure load. In most tests, the nodes only sleep, and a driver responds
+//! from memory after a given delay.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::operation::OpKind;
 use splitbrain_history::seed::Seed;
+use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{Event, Outcome, Phase, RunRecord, RunResult, TargetRecord};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::evaluate::evaluate;
+use splitbrain_runner::evaluate::read_history;
 use splitbrain_runner::run::{RunContext, execute, setup};
 use splitbrain_runner::suite::{self, plan};
 use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::process::Reaper;
 
+use crate::broken_stores::{FAIL, PASS, ends};
 use crate::program;
 
 /// Executes and judges a run against `memory_driver.py`, which responds after `delay_ms`. When the
@@ -141,4 +144,90 @@ async fn watches_that_end_at_once_must_still_show_new_changes_at_each_node() {
 
     assert_eq!(record.result, RunResult::Undecided, "{}", record.why);
     assert!(record.why.contains("the final watch at n2 did not reach"), "{}", record.why);
+}
+
+/// Runs the `watch` workload on `target`, and returns the report and the history.
+fn run_watches(target: &str, faults: &str, code: i32, expected: &[&str]) -> (String, History) {
+    let directory = tempfile::tempdir().unwrap();
+    let target = target.replace("TESTS", concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests"));
+    let suite = format!(
+        "suite: watches
+target: {target}
+defaults: {{ clients: 6, rate: 60, duration: 4s, timeout: 2s }}
+tests: [{{ name: only, workload: {{ watch: {{ deletes: 0, wait-ms: 50 }} }}, faults: [{faults}] }}]"
+    );
+    let report = ends(directory.path(), &suite, code, expected);
+    (report, read_history(&directory.path().join("runs/latest/only/history.jsonl")).unwrap())
+}
+
+fn streaming_store(flaw: &str) -> String {
+    format!(
+        r#"
+  nodes: 1
+  run: python3 TESTS/watch_store.py {{client}} {flaw}
+  status: {{ POST: /status, body: {{}} }}
+  http:
+    read: {{ POST: /read, body: {{ key: "{{key}}" }}, value: /value }}
+    write: {{ POST: /write, body: {{ key: "{{key}}", value: "{{value}}" }} }}
+    watch:
+      POST: /watch
+      body: {{ key: "{{key}}", from: "{{from}}" }}
+      results: /events
+      revision: /revision
+      key: /key
+      value: /value"#
+    )
+}
+
+/// Returns the standing watches at a node that got events, and asserts that each continues the last.
+fn standing_watches(history: &History, node: u16) -> Vec<&Operation> {
+    let progress = |watch: &Operation| watch.op.continuation(watch.reply()?);
+    let at_node = history.operations.iter().filter(|watch| watch.node == Some(NodeId(node)));
+    let watches: Vec<_> =
+        at_node.filter(|watch| watch.is_standing() && progress(watch).is_some()).collect();
+
+    for pair in watches.windows(2) {
+        assert_eq!(progress(pair[0]).as_ref(), Some(&pair[1].op));
+    }
+    watches
+}
+
+#[test]
+fn a_standing_watch_lasts_until_its_node_or_the_load_ends() {
+    let kill = "kill: { node: n1, at: 1500ms, for: 100ms }";
+    let (_, history) = run_watches(&streaming_store(""), kill, PASS, &[]);
+
+    let watches = standing_watches(&history, 1);
+    assert_eq!(watches.len(), 2, "{watches:?}");
+    assert!(watches.iter().all(|watch| !watch.is_load()));
+}
+
+#[test]
+fn a_standing_watch_shows_what_only_old_watches_miss() {
+    let store = streaming_store("forgets-old-watches");
+    let delay = "delay: { node: n1, scope: clients, by: 1ms, at: 200ms, for: 3500ms }";
+    let (report, _) = run_watches(&store, delay, FAIL, &["poll-skip"]);
+    assert!(!report.contains("before any fault"), "{report}");
+}
+
+#[test]
+fn a_driver_keeps_watching_at_each_node() {
+    let target = "
+  run: sleep 600
+  driver: python3 TESTS/memory_driver.py 0 no-flaws
+  can: [local-read, watch]
+  status: { driver: status }
+  leader: /leader";
+    let (_, history) = run_watches(target, "", PASS, &[]);
+
+    assert!((1..=3).all(|node| standing_watches(&history, node).len() > 1));
+}
+
+#[test]
+#[ignore = "long"]
+fn a_new_member_gets_a_standing_watch() {
+    let faults = "stop: { node: n2, at: 200ms, for: 100ms }, membership: { change: add, at: 1s, must-succeed: true }";
+    let (_, history) = run_watches("{ store: { spares: 1 } }", faults, PASS, &[]);
+
+    assert!((1..=4).all(|node| !standing_watches(&history, node).is_empty()));
 }

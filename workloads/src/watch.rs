@@ -6,6 +6,8 @@
 //! resume like this. The others start each watch at a random revision, which may be compacted or in
 //! the future.
 //!
+//! The runner also keeps a *standing watch* open at each node, which needs none of these clients.
+//!
 //! Every value is written once and every key is deleted at most once, so an event identifies its
 //! write.
 
@@ -54,6 +56,13 @@ const JUMP_MAX: u64 = 1_000;
 
 /// How long a final watch waits for events at first. The audit waits longer if any are missing.
 const FINAL_WAIT_MS: u32 = 300;
+
+impl WatchSpec {
+    /// Returns the first standing watch at a node.
+    pub fn standing_watch(&self, wait_ms: u32) -> Op {
+        watch(1, wait_ms)
+    }
+}
 
 impl Workload for WatchSpec {
     fn describe(&self) -> String {

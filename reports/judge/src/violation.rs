@@ -412,17 +412,26 @@ fn witnesses<'h>(
     kind: AnomalyKind,
 ) -> Vec<&'h Operation> {
     let culprits = in_order(history, judgement.culprits.get(&kind).cloned().unwrap_or_default());
-    if culprits.iter().all(|culprit| culprit.op.is_read()) {
+    if culprits.iter().all(|culprit| culprit.op.is_read() && !culprit.is_standing()) {
         return culprits;
     }
 
     let listed = judgement.anomalies.iter().filter(|anomaly| anomaly.kind == kind);
-    in_order(
-        history,
-        listed
-            .map(|anomaly| anomaly.operations.iter().copied().fold(anomaly.culprit, Ord::max))
-            .collect(),
-    )
+    in_order(history, listed.filter_map(|anomaly| witness(history, anomaly)).collect())
+}
+
+/// Returns the last operation in a proof. A standing watch may last the whole run, so only a write
+/// can date its anomaly.
+fn witness(history: &History, anomaly: &Anomaly) -> Option<OperationId> {
+    let proof = anomaly.operations.iter().copied().chain([anomaly.culprit]);
+    let culprit = history.operations.get(anomaly.culprit.0 as usize)?;
+    if !culprit.is_standing() {
+        return proof.max();
+    }
+    in_order(history, proof.collect())
+        .iter()
+        .rfind(|write| !write.op.is_read())
+        .map(|write| write.id)
 }
 
 /// Returns the last write in each counterexample of this kind, if a final read missed every one of

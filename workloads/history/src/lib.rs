@@ -232,7 +232,20 @@ impl Operation {
     /// Returns whether the operation is part of the load.
     #[inline]
     pub fn is_load(&self) -> bool {
-        matches!(self.origin, Origin::Load(_))
+        matches!(self.origin, Origin::Load(_)) && !self.is_standing()
+    }
+
+    /// Returns whether this is a watch that stays open at its node, beside the load. Only its events
+    /// count: it says nothing about how well the node serves requests.
+    #[inline]
+    pub fn is_standing(&self) -> bool {
+        self.client.is_watcher() && matches!(self.op, Op::Watch { .. })
+    }
+
+    /// Returns whether the operation can show that clients reached a node, or that it served them.
+    #[inline]
+    pub fn is_traffic(&self) -> bool {
+        !self.is_final() && !self.is_standing()
     }
 
     /// Returns whether this is one of the final reads after the heal.

@@ -75,8 +75,10 @@ fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<Stri
 /// partition.
 fn has_stale_window(history: &History, cut: &FaultRecord) -> bool {
     let (Some(from), Some(to)) = (cut.in_force, cut.heal_requested) else { return false };
-    let during =
-        history.operations.iter().filter(|operation| (from..to).contains(&operation.invoked.at));
+    let during = history
+        .operations
+        .iter()
+        .filter(|sent| (from..to).contains(&sent.invoked.at) && !sent.is_standing());
     let (at_victim, elsewhere): (Vec<&Operation>, Vec<&Operation>) = during
         .partition(|operation| operation.node.is_some_and(|node| cut.victims.contains(&node)));
 

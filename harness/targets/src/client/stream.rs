@@ -14,19 +14,31 @@ use splitbrain_history::operation::{Outcome, Reason};
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
-use super::body::Body;
+use super::body::{BODY_MAX, Body};
 use super::exchange::indefinite;
 use crate::description::Response;
 use crate::description::request::NO_CONTENT;
 
+/// How much of a stream we read. A watch that lasts a whole test must leave room for other responses.
+const STREAM_MAX: usize = BODY_MAX / 4;
+
+/// Like [`receive_until`], for a stream in which no document is the last.
+pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
+    receive_until(request, wait, |_| false).await
+}
+
 /// Sends a watch request, whose response is a possibly endless stream of JSON documents. We read
-/// until the stream ends, or for `wait` after its first document. If the stream breaks, the
-/// documents received so far are still a valid response.
+/// until the stream ends, until a document `is_last`, or for `wait` after its first document. If the
+/// stream breaks or grows too long, the documents received so far are still a valid response.
 ///
 /// # Errors
 ///
 /// An unknown outcome if the stream broke before its first document.
-pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
+pub(super) async fn receive_until(
+    request: RequestBuilder,
+    wait: Duration,
+    is_last: impl Fn(&Response) -> bool,
+) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
     let headers = std::mem::take(response.headers_mut());
     if response.status() == NO_CONTENT {
@@ -44,12 +56,23 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
             None => response.chunk().await,
         };
         match chunk {
-            Ok(Some(chunk)) => body.extend(&chunk)?,
+            Ok(Some(chunk)) => match body.extend(&chunk) {
+                Ok(()) => {}
+                Err(outcome) if complete_length == 0 => return Err(outcome),
+                Err(_) => break,
+            },
             Err(error) if complete_length == 0 => return Err(indefinite(&error)),
             Ok(None) | Err(_) => break,
         }
 
-        complete_length += length_of_documents(&body.bytes[complete_length..]);
+        let status = response.status().as_u16();
+        let (documents, length) = complete_documents(&body.bytes[complete_length..]);
+        let has_ended =
+            documents.into_iter().any(|document| is_last(&Response::new(status, document)));
+        complete_length += length;
+        if has_ended || complete_length > STREAM_MAX {
+            break;
+        }
         if complete_length > 0 {
             deadline.get_or_insert_with(|| Instant::now() + wait);
         }
@@ -67,14 +90,16 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
     Ok(Response { headers, ..Response::new(response.status().as_u16(), body.into_text()) })
 }
 
-/// Returns how many leading bytes in `bytes` form complete JSON documents.
-fn length_of_documents(bytes: &[u8]) -> usize {
-    let mut documents = Deserializer::from_slice(bytes).into_iter::<IgnoredAny>();
+/// Returns the complete JSON documents at the start of `bytes`, and how many bytes they take.
+fn complete_documents(bytes: &[u8]) -> (Vec<String>, usize) {
+    let mut parser = Deserializer::from_slice(bytes).into_iter::<IgnoredAny>();
+    let mut documents = Vec::new();
     let mut length = 0;
-    while let Some(Ok(_)) = documents.next() {
-        length = documents.byte_offset();
+    while let Some(Ok(_)) = parser.next() {
+        documents.push(String::from_utf8_lossy(&bytes[length..parser.byte_offset()]).into_owned());
+        length = parser.byte_offset();
     }
-    length
+    (documents, length)
 }
 
 /// Returns whether `bytes` is blank, or an incomplete JSON document such as `{"a`.
@@ -134,8 +159,12 @@ mod tests {
     use crate::description::Description;
 
     /// Returns what we receive from a server that sends `raw`. If `breaks` is set, the server then
-    /// closes the connection.
-    async fn response_from(raw: String, breaks: bool) -> Result<Response, Outcome> {
+    /// closes the connection. A document with the field `last` ends the stream.
+    async fn response_within(
+        wait: Duration,
+        raw: String,
+        breaks: bool,
+    ) -> Result<Response, Outcome> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let server = tokio::spawn(async move {
@@ -146,9 +175,27 @@ mod tests {
         });
         let tls = Tls::new(&Description::default()).unwrap();
         let connections = Connections::new(tls.into(), Duration::from_secs(60));
-        let response = receive(connections.client().get(url), Duration::from_millis(50)).await;
+        let is_last = |document: &Response| !document.find("/last").is_null();
+        let response = receive_until(connections.client().get(url), wait, is_last).await;
         drop(server);
         response
+    }
+
+    async fn response_from(raw: String, breaks: bool) -> Result<Response, Outcome> {
+        response_within(Duration::from_millis(50), raw, breaks).await
+    }
+
+    #[tokio::test]
+    async fn an_open_stream_ends_with_its_last_document_or_once_it_is_long() {
+        for body in [
+            "{} {\"last\":1}".to_string(),
+            format!("[\"{}\"]", "x".repeat(1018)).repeat(STREAM_MAX / 1022 + 1),
+        ] {
+            let raw = format!("HTTP/1.1 200 OK\r\n\r\n{body}");
+            let response = response_within(Duration::from_secs(3600), raw, false);
+            let response = tokio::time::timeout(Duration::from_secs(60), response).await;
+            assert!(response.unwrap().unwrap().text == body);
+        }
     }
 
     /// Returns what we receive from a chunked body that never ends. If `breaks` is set, the server

@@ -1,6 +1,6 @@
 //! The cluster's implementation of [`Testbed`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -279,6 +279,11 @@ impl Testbed for Cluster {
 }
 
 impl Cluster {
+    /// Returns a receiver for the nodes that are in an orderly shutdown.
+    pub fn shutdowns(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.shutdowns.subscribe()
+    }
+
     /// Applies a change to a node.
     ///
     /// A *freeze* pauses all nodes to copy their data, and holds the `activity` write lock while it
@@ -376,7 +381,11 @@ impl Cluster {
     /// but leaves behind a sidecar or a process that still serves requests.
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
         // This also waits for the processes to exit, up to the stop timeout.
-        self.signal(node, Signal::Terminate).await?;
+        self.shutdowns.send_if_modified(|nodes| nodes.insert(node));
+        let signalled = self.signal(node, Signal::Terminate).await;
+        self.shutdowns.send_if_modified(|nodes| nodes.remove(&node));
+        signalled?;
+
         let has_exited = self.exit(node).await.is_some();
         if !has_exited {
             // A kill could lose data that an orderly shutdown keeps, so we leave the node alone.

@@ -322,6 +322,7 @@ impl Parts {
             services,
             starts: Default::default(),
             refusals: Default::default(),
+            shutdowns: Default::default(),
             recovery: Default::default(),
             restore_stage: Default::default(),
             watchdog: Default::default(),

@@ -114,6 +114,7 @@ pub struct Cluster {
     starts: Starts,
     exits: Arc<ExitLog>,
     refusals: Refusals,
+    shutdowns: watch::Sender<BTreeSet<NodeId>>,
     recovery: Recovery,
     restore_stage: watch::Sender<RestoreStage>,
     database: Database,

@@ -252,14 +252,14 @@ fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) 
         outcome.is_refusal() || (is_standby && is_closed)
     };
     let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
-    at_node.any(|operation| !operation.is_final() && is_refused(&operation.outcome))
+    at_node.any(|operation| operation.is_traffic() && is_refused(&operation.outcome))
 }
 
 /// Describes the kind of operation that the store nearly always refused, if any. In that case, a
 /// longer run wouldn't help.
 fn dominant_refusal(history: &History) -> Option<String> {
     let mut refusals: BTreeMap<(OpKind, &Reason), usize> = BTreeMap::new();
-    let load = || history.operations.iter().filter(|operation| !operation.is_final());
+    let load = || history.operations.iter().filter(|operation| operation.is_traffic());
     for operation in load() {
         if let operation::Outcome::Fail(reason) = &operation.outcome
             && operation.outcome.is_refusal()

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_history::Micros;
 use splitbrain_history::operation::{self, NodeId, Reason};
+use splitbrain_history::{Micros, Operation};
 use splitbrain_record::{Cause, Event, Outcome, Proof, Role, units};
 
 use crate::facts::Facts;
@@ -45,7 +45,7 @@ pub(super) fn has_prompt_errors(run: &Facts<'_>, proof: &Proof, wait: Window) ->
 
     // We count by node, because a follower's refusals would outnumber a slow leader's timeouts.
     let mut by_node: BTreeMap<Option<NodeId>, Vec<bool>> = BTreeMap::new();
-    for sent in run.history.operations.iter().filter(|sent| period.contains(sent.invoked.at)) {
+    for sent in requests(run, period) {
         let (operation::Outcome::Fail(why) | operation::Outcome::Info(why)) = &sent.outcome else {
             continue;
         };
@@ -86,6 +86,10 @@ fn is_idle_and_down(node: NodeId, wait: Window, run: &Facts<'_>) -> bool {
         }
     }
 
-    let mut during = run.history.operations.iter().filter(|sent| wait.contains(sent.invoked.at));
-    is_silent && during.any(|sent| sent.reply().is_some() && sent.node != Some(node))
+    is_silent && requests(run, wait).any(|sent| sent.reply().is_some() && sent.node != Some(node))
+}
+
+fn requests<'r>(run: &'r Facts<'_>, period: Window) -> impl Iterator<Item = &'r Operation> {
+    let operations = run.history.operations.iter();
+    operations.filter(move |sent| period.contains(sent.invoked.at) && !sent.is_standing())
 }

@@ -33,7 +33,7 @@ impl Coverage {
         let nodes = history.header.client_nodes().map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
 
-        for operation in history.operations.iter().filter(|operation| !operation.is_final()) {
+        for operation in history.operations.iter().filter(|operation| operation.is_traffic()) {
             let is_swap = operation.op.kind() == OpKind::CompareAndSet;
             coverage.mismatches += u64::from(is_swap && operation.outcome.is_unmet_condition());
 
@@ -69,7 +69,7 @@ pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<Nod
 
     let client_nodes: Vec<NodeId> = history.header.client_nodes().collect();
     let mut counts: BTreeMap<NodeId, u64> = fault.victims.iter().map(|node| (*node, 0)).collect();
-    for operation in history.operations.iter().filter(|operation| !operation.is_final()) {
+    for operation in history.operations.iter().filter(|operation| operation.is_traffic()) {
         if !window.touches(operation.invoked.at, ended_at(operation)) {
             continue;
         }
@@ -84,7 +84,7 @@ pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<Nod
 
 /// Counts the load operations that succeeded within a window.
 pub fn succeeded_in(history: &History, window: Window) -> u64 {
-    let succeeded = history.operations.iter().filter(|op| !op.is_final() && op.reply().is_some());
+    let succeeded = history.operations.iter().filter(|op| op.is_traffic() && op.reply().is_some());
     succeeded.filter_map(|op| op.completed).filter(|stamp| window.contains(stamp.at)).count() as u64
 }
 

@@ -74,7 +74,7 @@ pub fn summarize(
 fn requests<'h>(history: &'h History, outages: &[Window]) -> Vec<&'h Operation> {
     let mut primary = None;
     let mut requests = Vec::new();
-    for request in history.operations.iter().filter(|operation| !operation.is_final()) {
+    for request in history.operations.iter().filter(|operation| operation.is_traffic()) {
         if request.reply().is_some() {
             primary = request.node;
         }

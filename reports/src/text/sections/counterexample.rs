@@ -60,6 +60,7 @@ pub(crate) fn section(doc: &mut Document, anomaly: &Anomaly, run: Option<RunData
     doc.gap();
     doc.items("  ", explanation);
     if let Some(culprit) = proof.iter().find(|operation| operation.id == anomaly.culprit)
+        && !culprit.is_standing()
         && !run.faults.is_empty()
     {
         let when = wording::faults_at(culprit.invoked.at, run.faults);

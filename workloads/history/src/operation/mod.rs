@@ -123,12 +123,24 @@ pub struct ClientId(pub u32);
 impl ClientId {
     /// The pseudo-client that writes an imported history's initial values.
     pub const INITIAL: ClientId = ClientId(u32::MAX);
+
+    /// The first client that keeps a watch open at one node, apart from the load.
+    pub const FIRST_WATCHER: ClientId = ClientId(4_000_000_000);
+
+    /// Returns whether this client is numbered from [`ClientId::FIRST_WATCHER`].
+    #[inline]
+    pub fn is_watcher(self) -> bool {
+        (ClientId::FIRST_WATCHER..ClientId::INITIAL).contains(&self)
+    }
 }
 
 impl fmt::Display for ClientId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             ClientId::INITIAL => f.write_str("init"),
+            ClientId(number) if self.is_watcher() => {
+                write!(f, "watcher{}", number - ClientId::FIRST_WATCHER.0)
+            }
             ClientId(number) => write!(f, "c{number}"),
         }
     }

@@ -14,6 +14,7 @@ use crate::run::shared::recorder::Route;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -30,7 +31,7 @@ use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::cluster::RestoreStage;
 use splitbrain_testbed::network::ClientProxy;
 use splitbrain_testbed::status::Owners;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// The minimum timeout for the harness's own operations. A suite may use a shorter timeout for the
 /// load.
@@ -38,6 +39,10 @@ const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// How many proxies the auditors at one node may use in one step.
 const AUDIT_PROXIES_PER_NODE: usize = 12;
+
+/// How often we close the connections of an operation that we want to end, and the pause between.
+const HANG_UPS: u32 = 50;
+const HANG_UP_PAUSE: Duration = Duration::from_millis(20);
 
 /// The state shared by all clients in a workload.
 pub(crate) struct ClientPool {
@@ -55,6 +60,7 @@ pub(crate) struct ClientPool {
     patience: Patience,
     /// The next logical client ID.
     next: AtomicU32,
+    next_watcher: AtomicU32,
     /// The open client proxies.
     proxies: Mutex<Vec<ClientProxy>>,
     /// The nodes where an operation succeeded even though no bytes passed through its proxy.
@@ -114,6 +120,7 @@ impl ClientPool {
             owners,
             cluster,
             next: AtomicU32::new(recorder.first_client),
+            next_watcher: AtomicU32::new(ClientId::FIRST_WATCHER.0),
             recorder,
             acknowledgements: Arc::default(),
             adds: Adds::default(),
@@ -150,7 +157,12 @@ impl ClientPool {
 
     /// Creates a client for the load.
     pub(crate) async fn worker(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
-        self.worker_with(node, self.timeout).await
+        self.worker_with(node, self.timeout, self.next_id()).await
+    }
+
+    /// Creates a client for standing watches.
+    pub(crate) async fn watcher(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
+        self.worker_with(node, self.timeout, self.id_after(ClientId::FIRST_WATCHER)).await
     }
 
     /// Returns a client for the final audit.
@@ -158,7 +170,9 @@ impl ClientPool {
         let idle = self.idle.lock().extract_if(.., |worker| worker.node == node).next();
         let worker = match idle {
             Some(worker) => worker,
-            None => self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await?,
+            None => {
+                self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN), self.next_id()).await?
+            }
         };
         Ok(Auditor(Some(worker)))
     }
@@ -184,13 +198,13 @@ impl ClientPool {
         self: &Arc<Self>,
         node: NodeId,
         timeout: Duration,
+        id: ClientId,
     ) -> anyhow::Result<Worker> {
         let mut proxies = BTreeMap::new();
         for node in self.reachable_from(node) {
             proxies.insert(node, self.open_proxy(node)?);
         }
         let client = self.connect(node, &proxies, timeout);
-        let id = self.next_id();
         Ok(Worker { pool: self.clone(), node, proxies, id, client, timeout, is_patient: false })
     }
 
@@ -226,6 +240,15 @@ impl ClientPool {
     /// Allocates a client ID.
     pub(crate) fn next_id(&self) -> ClientId {
         ClientId(self.next.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Allocates an ID for the same kind of client as `previous`.
+    fn id_after(&self, previous: ClientId) -> ClientId {
+        if previous.is_watcher() {
+            ClientId(self.next_watcher.fetch_add(1, Ordering::Relaxed))
+        } else {
+            self.next_id()
+        }
     }
 }
 
@@ -343,8 +366,20 @@ impl Worker {
     /// Sends one operation to the store, records its invocation and its completion in the history, and
     /// returns its outcome.
     pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
+        self.call_until(op, origin, pending()).await
+    }
+
+    /// Like [`Worker::call`], but closes the connection once `end` is ready. A stream then returns
+    /// what it has received.
+    pub(crate) async fn call_until(
+        &mut self,
+        op: &Op,
+        origin: Origin,
+        end: impl Future<Output = ()>,
+    ) -> Outcome {
         // In a sharded store, keep track of which group owns each key that the load uses.
-        let may_write = matches!(origin, Origin::Load(_) | Origin::Rewrite);
+        let may_write =
+            matches!(origin, Origin::Load(_) | Origin::Rewrite) && !self.id.is_watcher();
         if may_write && let Some(owners) = &self.pool.owners {
             op.keys().into_iter().for_each(|key| owners.request(key));
         }
@@ -357,11 +392,11 @@ impl Worker {
         // there.
         let bytes_before = self.forwarded_bytes();
         let began = Instant::now();
-        let mut outcome = match origin {
-            // A final read asks for the newest value, even if the target is configured for stale reads.
-            Origin::Final => self.client.call_final(op).await,
-            Origin::Load(_) => self.call_under_load(op).await,
-            _ => self.client.call(op).await,
+        let proxies = self.proxies.values().cloned().collect();
+        let mut outcome = tokio::select! {
+            biased;
+            outcome = self.send(op, origin) => outcome,
+            () = hang_up_after(end, proxies) => Outcome::Info(Reason::new("timeout")),
         };
         let took = began.elapsed();
 
@@ -403,6 +438,15 @@ impl Worker {
             }
         }
         outcome
+    }
+
+    async fn send(&mut self, op: &Op, origin: Origin) -> Outcome {
+        match origin {
+            // A final read asks for the newest value, even if the target is configured for stale reads.
+            Origin::Final => self.client.call_final(op).await,
+            Origin::Load(_) => self.call_under_load(op).await,
+            _ => self.client.call(op).await,
+        }
     }
 
     /// Sends one of the load's operations, which other clients' writes may overlap.
@@ -469,8 +513,20 @@ impl Worker {
         let seen = self.client.session_position();
         self.client = self.pool.connect(self.node, &self.proxies, self.timeout);
         match outcome {
-            Outcome::Info(_) => self.id = self.pool.next_id(),
+            Outcome::Info(_) => self.id = self.pool.id_after(self.id),
             Outcome::Ok(_) | Outcome::Fail(_) => self.client.resume_session(seen),
         }
+    }
+}
+
+/// Waits for `end`, and then closes the connections through `proxies`. We repeat that for a while,
+/// because the client may not have connected yet.
+async fn hang_up_after(end: impl Future<Output = ()>, proxies: Vec<ClientProxy>) {
+    end.await;
+    for _ in 0..HANG_UPS {
+        for proxy in &proxies {
+            proxy.abandon().await.ok();
+        }
+        sleep(HANG_UP_PAUSE).await;
     }
 }

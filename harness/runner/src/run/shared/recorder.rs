@@ -84,7 +84,8 @@ impl Recorder {
         let operations = &past.operations;
         let next_seq =
             operations.iter().filter_map(|operation| Some(operation.completed?.seq + 1)).max();
-        let first_client = operations.iter().map(|operation| operation.client.0 + 1).max();
+        let ordinary = operations.iter().filter(|operation| !operation.is_standing());
+        let first_client = ordinary.map(|operation| operation.client.0 + 1).max();
 
         let writer = jsonl::resume(past, WriteBehind::create(path)?)?;
         let recorder = Recorder {

@@ -5,6 +5,7 @@
 //! | [`dispatch`] | decides when each client starts its next operation |
 //! | [`routing`] | decides which node a client talks to |
 //! | [`readers`] | keeps reading from a node whose other clients are stuck |
+//! | [`watchers`] | keeps a watch open at each node |
 //! | [`roaming`] | moves sessions to other nodes |
 //! | [`retirement`] | keeps the load from overwriting damage |
 //! | [`sample`] | compares the replicas now and then |
@@ -17,6 +18,7 @@ mod retirement;
 mod roaming;
 mod routing;
 mod sample;
+mod watchers;
 
 use std::sync::Arc;
 
@@ -25,11 +27,13 @@ use crate::run::loads::operations::readers::Readers;
 use crate::run::loads::operations::retirement::adjust_load_to_faults;
 use crate::run::loads::operations::routing::Router;
 use crate::run::loads::operations::sample::sample_replicas;
+use crate::run::loads::operations::watchers::watch_each_node;
 use crate::run::shared::demands::requires_progress;
 use crate::run::shared::load::Load;
 use crate::run::shared::workload::Workload;
 
 use async_trait::async_trait;
+use futures_util::future::try_join;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -63,9 +67,11 @@ impl Load for OperationLoad<'_> {
         let workload = &self.workload;
         let dispatcher = self.dispatcher.lock().take().expect("`begin` comes first");
         let router = dispatcher.router.clone();
+        let nodes = dispatcher.readers.nodes.clone();
 
+        let clients = dispatcher.drive(workload.plan.duration.duration(), stop.clone());
         tokio::select! {
-            shed = dispatcher.drive(workload.plan.duration.duration(), stop) => shed,
+            ended = try_join(clients, watch_each_node(workload, &nodes, &stop)) => Ok(ended?.0),
             never = adjust_load_to_faults(workload, &router) => match never {},
             never = sample_replicas(workload), if self.takes_samples => match never {},
         }
