@@ -549,8 +549,11 @@ impl CertainHold {
             Some(ttl) => {
                 let until = Micros(last.invoked.at.0.saturating_add(u64::from(ttl) * 1000));
                 let what = match last.op {
-                    Op::Renew { .. } => "when it asked to renew it",
-                    _ => "when it asked for it",
+                    Op::Renew { .. } if last.client != holder => {
+                        format!("when {} asked to renew it for {holder}", last.client)
+                    }
+                    Op::Renew { .. } => "when it asked to renew it".to_string(),
+                    _ => "when it asked for it".to_string(),
                 };
                 format!(
                     "{first}; {holder} holds it at least until {}, {ttl} ms after {last_sent}, {what}",

@@ -9,10 +9,13 @@
 //! queue at once or, with `--election`, waits for its turn.
 //!
 //! Each lock znode has its own session, which is only connected during `acquire` and `renew`. A
-//! sleeping holder therefore sends no heartbeats, just like a paused process.
+//! sleeping holder therefore sends no heartbeats, just like a paused process. Any client can resume
+//! that session, at any server, to renew the lock.
 
 mod election;
 
+use std::collections::HashMap;
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use election::Election;
@@ -24,6 +27,10 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, Session
 
 const USAGE: &str = "splitbrain-zookeeper [--reads sync|plain] [--tokens checked|ignored] \
     [--election recheck|assume] [--value-size BYTES]";
+
+/// The token and the session from each lock's latest grant.
+static LOCK_SESSIONS: LazyLock<Mutex<HashMap<String, (u64, SessionInfo)>>> =
+    LazyLock::new(Mutex::default);
 
 struct ZooKeeper {
     /// Whether we send `sync` before each read.
@@ -39,8 +46,6 @@ struct ZooKeeper {
 struct Connection {
     node: String,
     session: Client,
-    /// The session that owns this client's most recently acquired lock.
-    lock_session: Option<SessionInfo>,
 }
 
 impl Store for ZooKeeper {
@@ -48,7 +53,7 @@ impl Store for ZooKeeper {
 
     async fn connect(&self, node: &str) -> Result<Connection, OpError> {
         let session = Client::connector().with_fail_eagerly().connect(node).await?;
-        Ok(Connection { node: node.to_string(), session, lock_session: None })
+        Ok(Connection { node: node.to_string(), session })
     }
 
     async fn execute(
@@ -81,7 +86,7 @@ impl Store for ZooKeeper {
             // A client holds a lock through an ephemeral znode (see `lock_node`). If the znode is
             // gone, the lock was lost, and `Renew` and `Release` respond with `done: false`.
             Operation::Renew { lock, holder, token } => {
-                json!({ "done": renew(connection, &lock_node(&lock, holder, token)).await? })
+                json!({ "done": renew(connection, &lock, holder, token).await? })
             }
             Operation::Release { lock, holder, token } => {
                 match session.delete(&lock_node(&lock, holder, token), None).await {
@@ -166,7 +171,7 @@ impl ZooKeeper {
 
 /// Joins a lock's queue, and leaves it again unless this client is first or wins the election.
 async fn acquire(
-    connection: &mut Connection,
+    connection: &Connection,
     lock: &str,
     holder: u32,
     ttl: Duration,
@@ -187,7 +192,8 @@ async fn acquire(
         return Ok(json!({ "done": false, "holder": first.holder, "token": first.token }));
     }
 
-    connection.lock_session = Some(session.into_session());
+    let grant = (token, session.into_session());
+    LOCK_SESSIONS.lock().expect("nothing panics under it").insert(lock.to_string(), grant);
     Ok(json!({ "done": true, "token": token }))
 }
 
@@ -264,18 +270,27 @@ async fn queue_up_to(session: &Client, lock: &str, token: u64) -> Result<Vec<Que
 
 /// Resets the lock session's timeout by reconnecting, which the leader must confirm. Returns
 /// whether the lock's znode still exists.
-async fn renew(connection: &Connection, node: &str) -> Result<bool, OpError> {
-    let info = connection.lock_session.clone();
-    let info = info.ok_or_else(|| OpError::Unknown("no-session".to_string()))?;
-    let connector = Client::connector().with_fail_eagerly().with_detached();
-    let resumed = connector.with_session(info).connect(&connection.node).await;
+async fn renew(
+    connection: &Connection,
+    lock: &str,
+    holder: u32,
+    token: u64,
+) -> Result<bool, OpError> {
+    let latest = LOCK_SESSIONS.lock().expect("nothing panics under it").get(lock).cloned();
+    let resumed = match latest {
+        Some((granted, session)) if granted == token => {
+            let connector = Client::connector().with_fail_eagerly().with_detached();
+            connector.with_session(session).connect(&connection.node).await.map_err(OpError::from)
+        }
+        _ => Err(OpError::Unknown("no-session".to_string())),
+    };
 
     // Check the znode with a write, which unlike a read needs a majority. The znode alone isn't
     // enough, though: it outlives an expired session for a moment.
-    if !set(&connection.session, node, "", None).await? {
+    if !set(&connection.session, &lock_node(lock, holder, token), "", None).await? {
         return Ok(false);
     }
-    resumed.map(|_| true).map_err(OpError::from)
+    resumed.map(|_| true)
 }
 
 fn lock_node(lock: &str, holder: u32, token: u64) -> String {

@@ -5,6 +5,10 @@
 //! For example, c1 acquires `l0` for 400 ms with token 7, and sleeps for 800 ms. Meanwhile, c2
 //! acquires `l0` with token 8 and writes to `g0`. When c1 wakes up and writes with token 7, the
 //! store must reject it.
+//!
+//! These grants are short. One more lock is [`standing`]: its lease is renewed for the whole test.
+
+mod standing;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,6 +23,7 @@ use splitbrain_history::operation::{
 };
 use splitbrain_history::seed::{Seed, Stream};
 
+use self::standing::StandingLock;
 use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::OutOfRange;
@@ -28,7 +33,8 @@ use crate::OutOfRange;
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LockSpec {
     /// The number of locks, from 1 to 1000, named `l0`, `l1` and so on. Each protects one resource:
-    /// `l0` protects `g0`.
+    /// `l0` protects `g0`. With two or more, clients also compete for one extra lock, whose lease they
+    /// renew for the whole test.
     pub locks: u32,
     /// A lock's time to live in milliseconds, from 100 to 60000.
     pub ttl_ms: u32,
@@ -98,12 +104,17 @@ impl Workload for LockSpec {
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        // A store with a single lock has no room for another.
+        let standing = StandingLock::new(lock_key(self.locks), self.ttl_ms);
+        let standing = (self.locks > 1).then_some(standing);
+
         Box::new(LockGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
             resources: (0..self.locks).map(resource).collect(),
             next_value: 1,
             holders: FxHashMap::default(),
+            standing,
             first_tokens: FxHashMap::default(),
             fenced: BTreeSet::new(),
             retired: Vec::new(),
@@ -157,6 +168,7 @@ struct LockGenerator {
     resources: Keys,
     next_value: i64,
     holders: FxHashMap<ClientId, Holder>,
+    standing: Option<StandingLock>,
     /// The token from each resource's first acknowledged write.
     first_tokens: FxHashMap<Key, Token>,
     /// The resources that have accepted a higher token than their first, and so must now reject the
@@ -192,14 +204,24 @@ impl LockGenerator {
 
     /// Returns the next operation for a client without a lock, usually an acquire.
     fn next_without_lock(&mut self, client: ClientId) -> Op {
-        let lock = self.random.random_range(0..self.spec.locks);
         match self.percent() {
             0..15 => {
+                let lock = self.random.random_range(0..self.spec.locks);
                 let resource = self.resources.for_read(lock as usize);
                 self.spec.read(resource, Consistency::Linearizable)
             }
             15..22 if self.spec.late > 0 && !self.retired.is_empty() => self.outdated_write(),
-            _ => Op::Acquire { lock: lock_key(lock), holder: client, ttl_ms: self.spec.ttl_ms },
+            _ => self.acquire(client),
+        }
+    }
+
+    /// Returns an attempt to take a random lock, which may be the standing one.
+    fn acquire(&mut self, client: ClientId) -> Op {
+        let locks = self.spec.locks + u32::from(self.standing.is_some());
+        let lock = lock_key(self.random.random_range(0..locks));
+        match &self.standing {
+            Some(standing) if standing.key == lock => standing.contend(client),
+            _ => Op::Acquire { lock, holder: client, ttl_ms: self.spec.ttl_ms },
         }
     }
 
@@ -218,7 +240,14 @@ impl LockGenerator {
 
 impl Generator for LockGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
-        let Some(holder) = self.holders.get(&client).copied() else {
+        let holder = self.holders.get(&client).copied();
+        if let Some(standing) = &mut self.standing
+            && let Some(op) = standing.keep(client, holder.is_some())
+        {
+            return Some(op);
+        }
+
+        let Some(holder) = holder else {
             return Some(self.next_without_lock(client));
         };
 
@@ -262,6 +291,16 @@ impl Generator for LockGenerator {
             self.record_token(resource, *token);
         }
 
+        // A response about the standing lock says nothing about the client's own lock.
+        if let Some(standing) = &mut self.standing
+            && standing.key == *op.key()
+        {
+            standing.completed(client, op, outcome);
+            if matches!(outcome, Outcome::Ok(_)) {
+                return;
+            }
+        }
+
         match (op, outcome) {
             (Op::Acquire { lock, .. }, Outcome::Ok(Reply::Granted { token })) => {
                 let writes = self.random.random_range(1..=WRITES_MAX);
@@ -293,14 +332,14 @@ impl Generator for LockGenerator {
 mod tests {
     use super::*;
 
-    /// Runs four clients in turn against a correct lock service without expiry. Returns the number
+    /// Runs five clients in turn against a correct lock service without expiry. Returns the number
     /// of sleeps and the operations.
     fn drive(spec: &LockSpec, turns: u32) -> (usize, Vec<Op>) {
         let mut generator = spec.generator(Seed(5));
         let mut held: FxHashMap<Key, (ClientId, Token)> = FxHashMap::default();
         let (mut slept, mut asked) = (0, Vec::new());
         for turn in 0..turns {
-            let client = ClientId(turn % 4);
+            let client = ClientId(turn % 5);
             let op = generator.next(client).unwrap();
             slept += usize::from(generator.pause(client, &op).is_some());
             let reply = match &op {
@@ -335,6 +374,23 @@ mod tests {
         }
         let tenures = count(OpKind::Release);
         assert!(slept * 10 > tenures && slept * 2 < tenures, "{slept} of {tenures} slept");
+    }
+
+    #[test]
+    fn one_lease_is_renewed_to_the_end_while_others_try_to_take_its_lock() {
+        let (_, mut asked) = drive(&LockSpec::default(), 2_000);
+        asked.retain(|op| *op.key() == lock_key(3));
+        let count = |kind| asked.iter().filter(|op| op.kind() == kind).count();
+
+        assert!(count(OpKind::Renew) >= 499, "{}", count(OpKind::Renew));
+        assert!(count(OpKind::Acquire) > 30, "{}", count(OpKind::Acquire));
+        assert_eq!(count(OpKind::Release), 0);
+    }
+
+    #[test]
+    fn a_single_lock_stays_the_only_one() {
+        let (_, asked) = drive(&LockSpec { locks: 1, ..Default::default() }, 200);
+        assert!(asked.iter().all(|op| *op.key() != lock_key(1)));
     }
 
     #[test]
