@@ -130,6 +130,52 @@ http:
     key: /kv/key:base64
     value: /kv/value:base64
     compacted: /result/compact_revision
+  # A lock is a key with a lease, and its token is the revision that created the key. etcd only lengthens a time to
+  # live: to at least 1.5 election timeouts, and again whenever a new leader takes over.
+  acquire:
+    prepare: { POST: /v3/lease/grant, body: { TTL: "{ttl-s}" }, value: /ID }
+    POST: /v3/kv/txn
+    body:
+      compare: [{ key: "{key:base64}", target: CREATE, result: EQUAL, create_revision: "0" }]
+      success:
+        - { request_put: { key: "{key:base64}", value: "{holder:base64}", lease: "{prepared}" } }
+        - { request_range: { key: "{key:base64}" } }
+      # The lock is the second result either way.
+      failure: [{ request_range: { key: "{key:base64}" } }, { request_range: { key: "{key:base64}" } }]
+    done: { /succeeded: true }
+    token: /responses/1/response_range/kvs/0/create_revision
+    holder: /responses/1/response_range/kvs/0/value:base64
+  renew:
+    prepare:
+      POST: /v3/kv/txn
+      body:
+        compare: [{ key: "{key:base64}", target: CREATE, result: EQUAL, create_revision: "{token}" }]
+        success: [{ request_range: { key: "{key:base64}" } }]
+      done: { /succeeded: true }
+      value: /responses/0/response_range/kvs/0/lease
+    POST: /v3/lease/keepalive
+    body: { ID: "{prepared}" }
+    # An expired lease has no `TTL`. That outcome is unknown, because its key may not be deleted yet.
+    ok: { /result/TTL: "*" }
+  release:
+    POST: /v3/kv/txn
+    body:
+      compare: [{ key: "{key:base64}", target: CREATE, result: EQUAL, create_revision: "{token}" }]
+      success: [{ request_delete_range: { key: "{key:base64}" } }]
+    done: { /succeeded: true }
+  # The key `token/g0` holds the highest token that `g0` has seen; `dG9rZW4v` is `token/` in Base64.
+  write-guarded:
+    POST: /v3/kv/txn
+    body:
+      compare: [{ key: "dG9rZW4v{key:base64}", target: VALUE, result: GREATER, value: "{padded-token:base64}" }]
+      failure:
+        - { request_put: { key: "dG9rZW4v{key:base64}", value: "{padded-token:base64}" } }
+        - { request_put: { key: "{key:base64}", value: "{value:base64}" } }
+    refused: { /succeeded: true }
+  read-guarded:
+    POST: /v3/kv/range
+    body: { key: "{key:base64}", serializable: "{consistency}" }
+    value: /kvs/0/value:base64
 consistency: { linearizable: false, local: true }
 ok: { /header: "*" }
 # etcd returns both errors before it changes anything. Since 3.6, an error has no field `error`.
@@ -149,8 +195,9 @@ explore:
   guarantees:
     - except: { disk-flip: the database file has no checksums }
 
-# Seen in 3.4.23; docs/bugs.md describes them.
+# docs/bugs.md describes them.
 bugs:
+  - { symptoms: [lock-lost, two-holders], under: [pause], log: failed to revoke lease, versions: ["3.4 to 3.6.17"], issue: "https://github.com/etcd-io/etcd/issues/15247" }
   - { symptoms: stale-read, tests: [late-responses], versions: ["3.0 to 3.4.41", "3.5.0 to 3.5.27", "3.6.0 to 3.6.8"], issue: "https://github.com/etcd-io/etcd/issues/20418" }
   - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', versions: ["3.4.3 to 3.7.5"], issue: "https://github.com/etcd-io/etcd/issues/12578" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, versions: ["3.4.3 to 3.7.5"], issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }

@@ -83,7 +83,7 @@ pub fn scope(path: &[&str]) -> Scope {
         | ["tasks", _, "steps", _, key, ..]
         | ["tasks", _, "observe", key, ..]
         | ["kinds", _, "ready" | "status", key, ..] => scope_in_node_request(key, &["timeout-ms"]),
-        ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
+        ["http", kind, "create" | "prepare", key, ..] | ["http", kind, key, ..] => {
             scope_in_client_request(key, serde_json::from_value(Json::from(*kind)).ok())
         }
         ["login", key, ..] => scope_in_client_request(key, None),

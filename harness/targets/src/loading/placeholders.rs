@@ -211,8 +211,8 @@ impl NameChecker<'_> {
         let is = |kinds: &[OpKind]| kind.is_none_or(|kind| kinds.contains(&kind));
         let reads = [Read, List, ReadList, ReadGuarded, ReadSiblings];
         let has_versions = http.get(&Read).is_some_and(|read| read.version.is_some());
-        let has_pages =
-            kind.and_then(|kind| http.get(&kind)).is_some_and(|list| list.next.is_some());
+        let request = kind.and_then(|kind| http.get(&kind));
+        let has_pages = request.is_some_and(|list| list.next.is_some());
 
         // Each row has a condition, and the names that have a value if it holds.
         let names: [(bool, &[&str]); _] = [
@@ -228,8 +228,10 @@ impl NameChecker<'_> {
             (is(&[CompareAndSet]) && has_versions, &["version"]),
             (is(&[Increment, Add]), &["by"]),
             (is(&[Acquire, Renew, Release]), &["holder"]),
-            (is(&[Acquire]), &["ttl-ms"]),
+            (is(&[Acquire]), &["ttl-ms", "ttl-s"]),
             (is(&[Renew, Release, WriteGuarded]), &["token"]),
+            (is(&[WriteGuarded]), &["padded-token"]),
+            (request.is_some_and(|request| request.prepare.is_some()), &["prepared"]),
             (is(&[Transaction]), &["conditions", "then", "else"]),
             (is(&reads) && !consistency.is_empty(), &["consistency"]),
             (login.is_some(), &["login"]),
