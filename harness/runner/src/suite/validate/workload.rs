@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_config::{Path, Problems};
 use splitbrain_history::level::Level;
-use splitbrain_history::operation::{Op, OpKind};
+use splitbrain_history::operation::{Key, Op, OpKind};
 use splitbrain_record::Expect;
 use splitbrain_targets::client::{Omission, omissions};
 use splitbrain_targets::description::Description;
@@ -147,8 +147,8 @@ pub enum KeySpace {
     Unknown,
     /// The request for this kind of operation has no key, so it could touch any data.
     Everything(OpKind),
-    /// The keys that start with one of these letters.
-    Letters(BTreeSet<char>),
+    /// The keys in these families.
+    Families(BTreeSet<Family>),
 }
 
 impl KeySpace {
@@ -161,7 +161,7 @@ impl KeySpace {
         let operations = workload.first_operations();
         match omissions::first_without_key(description, &operations) {
             Some(op) => KeySpace::Everything(op.kind()),
-            None => KeySpace::Letters(first_letters(&operations)),
+            None => KeySpace::Families(families(&operations)),
         }
     }
 
@@ -173,17 +173,69 @@ impl KeySpace {
             (KeySpace::Everything(kind), _) | (_, KeySpace::Everything(kind)) => {
                 Some(format!("the request for `{kind}` does not contain the key"))
             }
-            (KeySpace::Letters(own), KeySpace::Letters(others)) => {
-                let letter = own.intersection(others).next()?;
-                Some(format!("the keys of both start with `{letter}`"))
+            (KeySpace::Families(own), KeySpace::Families(others)) => {
+                let Family { letters, .. } = own.intersection(others).next()?;
+                Some(format!("the keys of both start with `{letters}`"))
             }
         }
     }
 }
 
-/// Returns the first letter of every key. A workload uses one letter for each kind of key, followed
-/// by a number or a prefix.
-fn first_letters(operations: &[Op]) -> BTreeSet<char> {
+/// The keys that differ only in their numbers and in the punctuation between those, such as `r3` and
+/// `r3-17`, or `s/007` and its prefix `s/`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Family {
+    /// The letters at the start.
+    letters: String,
+    /// Whether more letters follow, which tells `p0.a` from `p000`.
+    has_suffix: bool,
+}
+
+impl Family {
+    fn of(key: &Key) -> Family {
+        let is_letter = |c: char| c.is_ascii_alphabetic();
+        let rest = key.as_str().trim_start_matches(is_letter);
+        let letters = key.as_str().chars().take_while(|c| is_letter(*c)).collect();
+        Family { letters, has_suffix: rest.contains(is_letter) }
+    }
+}
+
+fn families(operations: &[Op]) -> BTreeSet<Family> {
     let keys = operations.iter().flat_map(|op| op.keys().into_iter().chain([op.key()]));
-    keys.filter_map(|key| key.as_str().chars().next()).collect()
+    keys.map(Family::of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_workloads_with_the_same_key_names_collide() {
+        let keys_of = |name: &str| {
+            let workload = serde_json::from_value(json!({ name: {} })).unwrap();
+            KeySpace::of(&workload, &Description::default())
+        };
+        let names = WORKLOADS.iter().map(|(name, _)| *name).filter(|name| *name != "commands");
+        let spaces: Vec<_> = names.map(|name| (name, keys_of(name))).collect();
+
+        let mut collisions = Vec::new();
+        for (index, (name, keys)) in spaces.iter().enumerate() {
+            assert!(keys.interference(keys).is_some(), "{name}");
+            let later = spaces[index + 1..].iter();
+            let colliding = later.filter(|(_, other)| keys.interference(other).is_some());
+            collisions.extend(colliding.map(|(other, _)| format!("{name} and {other}")));
+        }
+
+        let expected = [
+            "register and bounded-reads",
+            "register and deletes",
+            "append and idempotent-retry",
+            "append and lock",
+            "bounded-reads and deletes",
+            "idempotent-retry and lock",
+        ];
+        assert_eq!(collisions, expected);
+    }
 }
