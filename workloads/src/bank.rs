@@ -3,7 +3,8 @@
 //!
 //! A transfer is a transaction that is conditional on the two balances we last saw. For example, to
 //! move 3 from `a0` to `a1`, we send "if `a0` = 100 and `a1` = 100, write 97 and 103". If the
-//! balances changed, it only reads them. Balances may become negative.
+//! balances changed, it only reads them. Balances may become negative. Now and then we
+//! expect an outdated balance on purpose, so that the store must refuse even a single client.
 //!
 //! Losing a whole transfer wouldn't change the total. So each transfer also writes a *receipt*, a
 //! new key with the value 0, which the final reads must find.
@@ -48,6 +49,10 @@ const OPENING: i64 = 100;
 /// The most that one transfer moves.
 const AMOUNT_MAX: i64 = 5;
 
+/// One in this many transfers expects an outdated balance, in turn in its first and its second
+/// condition.
+const OUTDATED_EVERY: u64 = 8;
+
 impl Workload for BankSpec {
     fn describe(&self) -> String {
         format!("bank, {} accounts", self.accounts)
@@ -74,6 +79,7 @@ impl Workload for BankSpec {
         Box::new(BankGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
+            outdated: balances.clone(),
             balances,
             transfers: 0,
         })
@@ -116,6 +122,8 @@ struct BankGenerator {
     random: Stream,
     /// Each account's last observed balance.
     balances: Vec<Option<Value>>,
+    /// Each account's balance before that.
+    outdated: Vec<Option<Value>>,
     transfers: u64,
 }
 
@@ -135,11 +143,17 @@ impl BankGenerator {
         let count = self.balances.len();
         let from = self.random.random_range(0..count);
         let to = (from + self.random.random_range(1..count)) % count;
-        let from_balance = self.balances[from]?;
-        let to_balance = self.balances[to]?;
+        let mut from_balance = self.balances[from]?;
+        let mut to_balance = self.balances[to]?;
         let amount = self.random.random_range(1..=AMOUNT_MAX);
 
         self.transfers += 1;
+        match self.transfers % (2 * OUTDATED_EVERY) {
+            OUTDATED_EVERY => from_balance = self.outdated[from].unwrap_or(from_balance),
+            0 => to_balance = self.outdated[to].unwrap_or(to_balance),
+            _ => {}
+        }
+
         let receipt = Key::new(format!("{}-{}", key(from), self.transfers));
         Some(Op::Transaction(Box::new(Transaction {
             conditions: vec![
@@ -176,8 +190,9 @@ impl Generator for BankGenerator {
             };
             if let Some(account) = account_of(step.key())
                 && let Some(balance) = self.balances.get_mut(account)
+                && *balance != seen
             {
-                *balance = seen;
+                self.outdated[account] = std::mem::replace(balance, seen);
             }
         }
     }
@@ -190,16 +205,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transfers_of_one_client_preserve_the_total() {
+    fn transfers_of_one_client_preserve_the_total_and_each_condition_sometimes_fails() {
         let spec = BankSpec::default();
         let mut generator = spec.generator(Seed(2));
         let mut store: BTreeMap<Key, Value> = BTreeMap::new();
         let mut transfers = 0;
+        let mut unmet = [0, 0];
         for _ in 0..500 {
             let op = generator.next(ClientId(0)).unwrap();
             let Op::Transaction(transaction) = &op else { panic!("expected a transaction") };
             let holds = |condition: &Condition| store.get(&condition.0).copied() == condition.1;
             let succeeded = transaction.conditions.iter().all(holds);
+            for (count, condition) in unmet.iter_mut().zip(&transaction.conditions) {
+                *count += u32::from(!holds(condition));
+            }
+
             let mut results = Vec::new();
             for step in transaction.side(succeeded) {
                 results.push(match step {
@@ -215,6 +235,7 @@ mod tests {
             generator.completed(ClientId(0), &op, &outcome);
         }
         assert!(transfers > 200, "{transfers}");
+        assert!(unmet.iter().all(|count| *count > 10), "{unmet:?}");
         assert_eq!(store.values().map(|value| value.0).sum::<i64>(), 800);
     }
 
