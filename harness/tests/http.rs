@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use indoc::formatdoc;
 use tempfile::TempDir;
 
-use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, ends};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, USAGE, ends};
 use crate::program;
 
 const REQUESTS: &str = r#"
@@ -121,6 +121,57 @@ fn status_202_is_an_acknowledgement_only_if_the_target_says_so() {
 
     let advised = format!("{target}\n  {advice}");
     ends(directory_with_store().path(), &suite(&advised, SET), PASS, &[]);
+}
+
+const ONE_CLIENT: &str =
+    "workload: { register: { keys: 2, reads: 30, compare-and-sets: 50 } }, clients: 1";
+
+#[test]
+fn one_client_catches_a_store_that_ignores_the_version() {
+    let suite = suite(&with_habits("careless"), ONE_CLIENT);
+    ends(directory_with_store().path(), &suite, FAIL, &["cas r"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_correct_store_gets_outdated_versions_and_each_refusal_is_a_mismatch() {
+    for habits in ["", "hashes", "conflicts"] {
+        let directory = directory_with_store();
+        ends(directory.path(), &suite(&with_habits(habits), ONE_CLIENT), PASS, &[]);
+
+        let run = directory.path().join("runs/latest/only");
+        let log = fs::read_to_string(run.join("nodes/n1/stdout.log")).unwrap();
+        assert!(log.matches("refused a write").count() >= 5, "{habits}: {log}");
+
+        let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
+        assert!(!report.contains("status-409"), "{report}");
+    }
+}
+
+/// Returns a suite whose target has a `transaction` with only this step.
+fn with_batches(habits: &str, step: &str, test: &str) -> String {
+    let request = format!(
+        r#"transaction: {{ POST: /batch, body: {{ rows: "{{then}}" }}, steps: {{ {step}: ["{{key}}", "{{value}}"] }} }}"#
+    );
+    suite(&with_habits(habits), test).replace("http:\n", &format!("http:\n    {request}\n"))
+}
+
+#[test]
+fn a_batch_with_an_unknown_outcome_must_not_be_kept_in_part() {
+    let whole = with_batches("stumbles", "write", "workload: batch");
+    ends(directory_with_store().path(), &whole, PASS, &[]);
+
+    let torn = with_batches("tears", "write", "workload: batch");
+    ends(directory_with_store().path(), &torn, FAIL, &["torn batch"]);
+}
+
+#[test]
+fn a_transaction_is_never_sent_a_step_that_it_does_not_describe() {
+    let bank = with_batches("", "write", "workload: bank");
+    ends(directory_with_store().path(), &bank, USAGE, &["the workload `bank` needs"]);
+
+    let useless = with_batches("", "delete", SET);
+    ends(directory_with_store().path(), &useless, USAGE, &["no workload can use", "`steps.write`"]);
 }
 
 /// Writes a self-signed certificate to `trusted.pem`, and with its key to `server.pem`.

@@ -10,10 +10,16 @@ aborts     aborts every third conditional write with status 409
 accepted   acknowledges writes with status 202
 tls        serves HTTPS, with the certificate and the key in server.pem
 err        after 30 writes, refuses every third with 200 {"Err": ...}
+careless   ignores If-Match
+hashes     uses a hash of the value as its ETag
+conflicts  refuses an outdated version with a bare 409
+tears      stores half of every fifth batch, and responds with status 500
+stumbles   stores all or none of every fifth batch, and responds with status 500
 unstored   after 30 writes, refuses every third with 200 {"stored": false}
 """
 
 import gzip
+import hashlib
 import itertools
 import json
 import ssl
@@ -29,6 +35,7 @@ values: dict[str, str] = {}
 versions: dict[str, str] = {}
 writes = itertools.count(1)
 swaps = itertools.count(1)
+batches = itertools.count(1)
 listings = itertools.count()
 lock = threading.Lock()
 
@@ -67,6 +74,8 @@ class Handler(BaseHTTPRequestHandler):
                 self.reply(401, {})
             elif route == "list":
                 self.list(key, parse_qs(url.query, keep_blank_values=True).get("from"))
+            elif route == "batch":
+                self.batch(body)
             elif self.command == "PUT":
                 self.write(key, body)
             elif key in values:
@@ -78,12 +87,13 @@ class Handler(BaseHTTPRequestHandler):
 
     def write(self, key: str, value: str) -> None:
         number = next(writes)
-        expected = self.headers.get("If-Match")
+        expected = None if "careless" in habits else self.headers.get("If-Match")
         creates = "If-None-Match" in self.headers
         if (expected or creates) and "aborts" in habits and next(swaps) % 3 == 0:
             return self.reply(409, {"message": "aborted"})
         if (expected and expected != versions.get(key)) or (creates and key in values):
-            return self.reply(412, {})
+            print("refused a write", flush=True)
+            return self.reply(409 if expected and "conflicts" in habits else 412, {})
 
         is_refused = number > 30 and number % 3 == 0
         if is_refused and "err" in habits:
@@ -92,8 +102,23 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply(200, {"stored": False})
 
         values[key] = value
-        versions[key] = f'"{number}"'
+        version = hashlib.sha256(value.encode()).hexdigest() if "hashes" in habits else number
+        versions[key] = f'"{version}"'
         self.reply(202 if "accepted" in habits else 200, {"stored": True})
+
+    def batch(self, body: str) -> None:
+        rows = json.loads(body)["rows"]
+        number = next(batches)
+        fails = number % 5 == 0 and bool({"tears", "stumbles"} & set(habits))
+        if fails and "tears" in habits:
+            rows = rows[len(rows) // 2 :]
+        elif fails and number % 2 == 0:
+            rows = []
+
+        for key, value in rows:
+            values[key] = value
+            versions[key] = f'"{next(writes)}"'
+        self.reply(500 if fails else 200, {})
 
     def list(self, prefix: str, start: "list[str] | None") -> None:
         if start == [""]:

@@ -90,7 +90,7 @@ impl Workload for AppendSpec {
     fn needs(&self) -> Vec<Capability> {
         match self.steps {
             1 => vec![Capability::ListAppend],
-            _ => vec![Capability::ListAppend, Capability::Transaction],
+            _ => vec![Capability::ListAppend, Capability::TransactionalAppend],
         }
     }
 

@@ -13,6 +13,7 @@
 
 mod append;
 mod bank;
+mod batch;
 mod bounded_reads;
 mod commands;
 mod counter;
@@ -87,6 +88,7 @@ workloads! {
     Counter(counter::CounterSpec) "increments by one, with or without sums, and reads",
     Bank(bank::BankSpec)
         "transfers between accounts and reads of all accounts; the total must not change",
+    Batch(batch::BatchSpec) "writes several new keys in one request; all or none must be there",
     UniqueIds(unique_ids::UniqueIdsSpec) "takes IDs from a counter; no ID may be issued twice",
     Sessions(sessions::SessionsSpec)
         "each client writes its own keys and reads the keys of other clients",

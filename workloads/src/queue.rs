@@ -52,7 +52,7 @@ impl Workload for QueueSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        vec![Capability::Transaction, Capability::List]
+        vec![Capability::Transaction, Capability::TransactionalDelete, Capability::List]
     }
 
     fn kinds(&self) -> Vec<OpKind> {

@@ -198,10 +198,10 @@ fn keys_under_test(write: &Operation) -> Vec<&Key> {
     match &write.op {
         // The acquire already covers this lock.
         Op::Renew { .. } | Op::Release { .. } => Vec::new(),
-        Op::Transaction(appends) if appends.conditions.is_empty() => appends
+        Op::Transaction(writes) if writes.conditions.is_empty() => writes
             .then
             .iter()
-            .filter(|step| matches!(step, Step::Append(..)))
+            .filter(|step| matches!(step, Step::Append(..) | Step::Write(..)))
             .map(Step::key)
             .collect(),
         // A sharded store may refuse a transfer between two shards by design.
@@ -298,6 +298,9 @@ impl LastWrite {
                 Op::Once { request, op: Box::new(Op::Append { key, value }) }
             }
 
+            (Op::Transaction(_), _) if self.kind == Kind::Batch => {
+                Op::transaction(vec![Step::Write(key, value)])
+            }
             (Op::Transaction(appends), _) if appends.conditions.is_empty() => {
                 Op::transaction(vec![Step::Append(key, value)])
             }

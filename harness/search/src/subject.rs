@@ -26,7 +26,7 @@ use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Settings;
 use splitbrain_targets::description::{Description, Exploration, Guarantee};
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
-use splitbrain_workloads::WorkloadSpec;
+use splitbrain_workloads::{BankSpec, WorkloadSpec};
 
 use super::exception::Exception;
 use crate::Refusal;
@@ -396,6 +396,14 @@ impl Variant {
             return Err(Refusal::Unsupported(format!(
                 "the driver refused a write at every node ({reason})"
             )));
+        }
+
+        // Transfers show a torn write too, and leave fewer keys for the audit to read.
+        if matches!(workload, WorkloadSpec::Batch(_))
+            && self.guarantee.workloads.is_empty()
+            && self.check_workload(&WorkloadSpec::Bank(BankSpec::default())).is_ok()
+        {
+            return Err(Refusal::unsupported("`bank` already checks that writes are atomic"));
         }
 
         let level = self.base.level_for(workload);

@@ -102,10 +102,10 @@ pub use user_check::*;
 pub use versions::*;
 
 /// The version of `summary.json` that this build writes.
-pub const SCHEMA_VERSION: u32 = 5;
+pub const SCHEMA_VERSION: u32 = 6;
 
 /// The version of `events.jsonl` that this build writes.
-pub const EVENTS_VERSION: u32 = 5;
+pub const EVENTS_VERSION: u32 = 6;
 
 /// The version of `campaign.jsonl` that this build writes.
-pub const CAMPAIGN_VERSION: u32 = 9;
+pub const CAMPAIGN_VERSION: u32 = 10;

@@ -28,6 +28,7 @@ pub enum Kind {
     Append,
     Counter,
     Bank,
+    Batch,
     UniqueIds,
     Sessions,
     BoundedReads,

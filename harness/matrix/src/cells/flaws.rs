@@ -4,6 +4,7 @@
 use clap::ValueEnum as _;
 use serde_json::{Value as Json, json};
 use splitbrain_history::level::Level;
+use splitbrain_history::operation::Capability;
 use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
 use super::{Cell, Exclusion, capabilities};
@@ -67,7 +68,7 @@ pub fn applicable(
     model: Model,
     flaw: Option<Flaw>,
 ) -> Result<WorkloadSpec, Exclusion> {
-    let capabilities = capabilities(model);
+    let capabilities = Capability::with_implied(capabilities(model));
     let mut workload = workload.adapted(&capabilities);
     // Only a leader can decide a compare-and-set, and `groups` counts the groups that have one.
     let supports_compare_and_set = model.groups() > 0;
@@ -136,6 +137,7 @@ fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
         Set(set) if set.by_key => &[IDEMPOTENT],
         Set(_) => &[IDEMPOTENT, (KeyStaysOut, "no key is ever written again")],
         Bank(_) => &[IDEMPOTENT, (StaleReads, STALE_IS_ALLOWED)],
+        Batch(_) => &[IDEMPOTENT, (KeyStaysOut, "the load writes no key twice")],
         Queue(_) => &[IDEMPOTENT, NO_READS],
         Commands(_) => unreachable!("`cells/commands.rs` has its cells"),
         Jobs(_) | Watch(_) => &[NO_READS],

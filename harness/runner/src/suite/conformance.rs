@@ -83,7 +83,7 @@ fn select<'l>(
 mod tests {
     use splitbrain_history::operation::Capability;
 
-    use strum::{IntoEnumIterator as _, VariantNames as _};
+    use strum::IntoEnumIterator as _;
 
     use super::*;
 
@@ -97,14 +97,16 @@ mod tests {
     #[test]
     fn every_capability_of_a_driver_has_a_load() {
         use Capability::{AtomicList, IdempotencyKey, List, LocalRead};
-        let all = Capability::VARIANTS.join(", ");
+        let declarable = Capability::iter().filter(|can| serde_json::to_value(can).is_ok());
+        let declarable: Vec<Capability> = declarable.collect();
+        let all = declarable.iter().map(|can| can.name()).collect::<Vec<_>>().join(", ");
         let runs = runs(&format!("driver: d\ncan: [{all}]")).unwrap();
 
         // The first three are used whenever they're available, and the protocol doesn't have the
         // fourth.
         let mut covered = vec![List, AtomicList, LocalRead, IdempotencyKey];
         covered.extend(runs.iter().flat_map(|run| run.workload.needs()));
-        for capability in Capability::iter() {
+        for capability in declarable {
             assert!(covered.contains(&capability), "{capability:?}");
         }
     }

@@ -14,6 +14,7 @@ tests:
   - { name: append-only, workload: { append: { keys: 2, elements: 500, reads: 0 } }, rate: 200 }
   - { name: transactions, workload: { append: { steps: 3, reads: 70 } }, clients: 4 }
   - { name: bank, workload: bank, clients: 4 }
+  - { name: batch, workload: batch, rate: 100 }
   - { name: siblings, workload: { siblings: { keys: 4 } }, consistency: eventual=siblings }
   - { name: session-reads, workload: { sessions: { sessions: 20, consistency: session } }, rate: 200 }
   - { name: bounded-reads, workload: bounded-reads, rate: 200 }

@@ -28,7 +28,12 @@ pub fn kinds() -> KnownTargets {
           increment: { POST: "/{key}" }
           append: { POST: "/{key}/{value}" }
           read-list: { GET: "/{key}?{consistency}" }
-          transaction: { POST: "/{key}" }
+          transaction:
+            POST: /
+            body: ["{conditions}", "{then}", "{else}"]
+            condition: "{key}"
+            steps: { read: "{key}", write: "{key}", delete: "{key}", append: "{key}", read-list: "{key}" }
+            results: /results
         on-disk: { log: "log/*", snapshot: snapshot }
         consistency: { local: local }
         once: id

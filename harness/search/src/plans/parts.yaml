@@ -65,6 +65,7 @@ choose:
     - - *with-swaps
       - *without-swaps
       - set: {}
+      - batch: {}
       - append: { steps: 4, elements: 10 }
       - append: { elements: 30 }
       - counter: {}
@@ -518,6 +519,7 @@ parts:
     - { name: idempotent-retry, weight: 3, choose: { workload: [{ idempotent-retry: { again: 50, apart: 60 } }] } }
     - { name: deletes, choose: { keys: [10..60], workload: [{ deletes: { keys: $keys } }] } }
     - { name: bank, choose: { workload: [{ bank: {} }] } }
+    - { name: batch, is: [lasting], choose: { workload: [{ batch: {} }] } }
     - { name: queue, choose: { workload: [{ queue: {} }] } }
     - { name: lock, choose: { workload: [{ lock: {} }] } }
     - { name: jobs, choose: { workload: [{ jobs: {} }] } }

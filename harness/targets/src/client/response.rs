@@ -299,6 +299,11 @@ impl ResponseReader<'_> {
 
     /// Returns the `value` from each item in `results`; `null` if there is no such list.
     fn step_results(&self) -> Json {
+        // A batch's writes have no results, so its response need not list any.
+        if let (Op::Transaction(batch), None) = (self.op, &self.request.results) {
+            return Json::Array(vec![Json::Null; batch.then.len()]);
+        }
+
         let Some(Json::Array(results)) = self.field(&self.request.results) else {
             return Json::Null;
         };

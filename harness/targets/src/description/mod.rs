@@ -39,6 +39,7 @@ pub(crate) mod services;
 mod status;
 pub(crate) mod task;
 pub(crate) mod timeouts;
+pub mod transaction;
 pub(crate) mod unset;
 
 pub use self::conformance::Configuration;
@@ -153,10 +154,7 @@ impl Description {
             if is_always_local && !capabilities.contains(&Capability::LocalRead) {
                 capabilities.push(Capability::LocalRead);
             }
-            if capabilities.contains(&Capability::AtomicList) {
-                capabilities.push(Capability::List);
-            }
-            return capabilities;
+            return Capability::with_implied(capabilities);
         }
 
         let has = |kinds: &[OpKind]| kinds.iter().all(|kind| self.client.http.contains_key(kind));
@@ -173,17 +171,18 @@ impl Description {
             (Capability::Add, has(&[OpKind::Add])),
             (Capability::Siblings, has(&[OpKind::ReadSiblings, OpKind::WriteSiblings])),
             (Capability::ListAppend, has(&[OpKind::Append, OpKind::ReadList])),
-            (Capability::Transaction, has(&[OpKind::Transaction])),
             (Capability::IdempotencyKey, self.client.once.is_some()),
             (Capability::Lock, has(&[OpKind::Acquire, OpKind::Renew, OpKind::Release])),
             (Capability::FencingToken, has(&[OpKind::WriteGuarded, OpKind::ReadGuarded])),
             (Capability::Watch, has(&[OpKind::Watch])),
             (Capability::Log, has(&[OpKind::Send, OpKind::Poll])),
         ];
+        let in_transactions = self.client.http.get(&OpKind::Transaction).into_iter();
         offered
             .into_iter()
             .filter(|(_, is_offered)| *is_offered)
             .map(|(capability, _)| capability)
+            .chain(in_transactions.flat_map(transaction::capabilities))
             .collect()
     }
 

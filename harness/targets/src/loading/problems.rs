@@ -9,7 +9,7 @@ use std::path::Path;
 
 use parking_lot::Mutex;
 use serde_json::Value as Json;
-use splitbrain_history::operation::{NodeId, OpKind};
+use splitbrain_history::operation::{Capability, NodeId, OpKind};
 use splitbrain_record::Leaders;
 
 pub use super::placeholders::NameChecker;
@@ -22,7 +22,7 @@ use crate::description::pointer::HEADER;
 use crate::description::request::Request;
 use crate::description::{
     ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
-    REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json,
+    REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json, transaction,
 };
 use crate::template::{self, mistakes, shell};
 use splitbrain_config::Problem;
@@ -152,6 +152,7 @@ fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -
 
     validator.check_required_keys();
     validator.check_read_siblings();
+    validator.check_transaction();
     validator.check_no_replica();
     validator.check_stream_pointers();
     validator.check_redirect();
@@ -242,6 +243,24 @@ impl Validator<'_> {
         if read.values.is_none() || read.context.is_none() {
             let message = "`read-siblings` needs the pointers `values` and `context`";
             self.add(&["http", "read-siblings"], message);
+        }
+    }
+
+    /// Checks that some workload can use the `transaction` request.
+    fn check_transaction(&mut self) {
+        let description = self.description;
+        let Some(request) = description.client.http.get(&OpKind::Transaction) else { return };
+        // Conditional transactions need all that batches do.
+        let Some(lacking) = transaction::lacking(request, Capability::Batch) else { return };
+
+        let capabilities = description.capabilities();
+        let for_lists = [Capability::TransactionalAppend, Capability::ListAppend];
+        if description.client.driver.is_none()
+            && !for_lists.iter().all(|need| capabilities.contains(need))
+        {
+            let message =
+                format!("no workload can use this `transaction`; even a batch needs {lacking}");
+            self.add(&["http", "transaction"], message);
         }
     }
 

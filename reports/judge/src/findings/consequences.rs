@@ -53,7 +53,7 @@ const BROKEN_LOCK: &[AnomalyKind] =
 
 /// The isolation anomalies. A store that allows one of them usually allows all later ones (Adya, 1999).
 const ISOLATION: &[AnomalyKind] =
-    &[G0, G1a, G1b, G1c, WrongTotal, GSingle, Internal, GNonadjacent, G2, Overdraft];
+    &[G0, G1a, G1b, G1c, WrongTotal, TornBatch, GSingle, Internal, GNonadjacent, G2, Overdraft];
 
 /// Returns whether one finding explains another in the same run.
 pub(crate) fn explains(cause: &Finding, effect: &Finding) -> bool {

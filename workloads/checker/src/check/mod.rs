@@ -30,9 +30,9 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Kind, OperationId};
 
 use self::table::{Checker, Role, Unsupported};
-use crate::final_state::agreement;
 use crate::final_state::eventual::check_values;
 use crate::final_state::unlisted::unlisted_keys;
+use crate::final_state::{agreement, batches};
 use crate::listings::{self, CutSets};
 use crate::search::Budget;
 use crate::support::{Undecidable, unjudged};
@@ -92,9 +92,9 @@ pub fn check_run(history: &History) -> Assessment {
         .unwrap_or_else(|error| Assessment::undecided(error.to_string()))
 }
 
-/// Returns the keys whose final reads so far show a violation, or `None` if there is no violation.
-/// This lets a run in progress give the store more time, and then read those keys again. The set is
-/// empty if the checker cannot name the keys.
+/// Returns the keys whose final reads so far show a violation or only part of a batch, or `None`
+/// if there are none. This lets a run in progress give the store more time, and then read those keys
+/// again. The set is empty if the checker cannot name the keys.
 pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     history.complete = true;
     // The missing elements may only be late, or their keys may be gone by now.
@@ -102,9 +102,14 @@ pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
         return Some(unlisted_keys(&history).into_iter().collect());
     }
     let failed = failed_final_checks(&history);
+    let mut keys = batches::unsettled_keys(&history);
+    if failed.is_empty() && keys.is_empty() {
+        return None;
+    }
 
     let culprits = failed.iter().flat_map(|judgement| judgement.culprits.values().flatten());
-    (!failed.is_empty()).then(|| keys_of(culprits, &history))
+    keys.extend(keys_of(culprits, &history));
+    Some(keys)
 }
 
 /// Like [`failing_final_state`], but only for lost writes.

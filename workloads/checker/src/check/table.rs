@@ -11,7 +11,7 @@ use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_history::{History, Kind};
 
 use super::{ModelHistory, calls};
-use crate::final_state::{agreement, eventual, lost_write, transactional};
+use crate::final_state::{agreement, batches, eventual, lost_write, transactional};
 use crate::linearizable::staleness::bounded;
 use crate::linearizable::{self, list};
 use crate::search::Budget;
@@ -198,6 +198,7 @@ pub fn for_kind(kind: &Kind) -> &'static [Checker] {
         Kind::Append => &[LISTS, TRANSACTIONS, LOST_APPENDS, AGREEMENT],
         Kind::Counter => &[COUNTER, FINAL_TOTAL, AGREEMENT],
         Kind::Bank => &[BANK, LOST_TRANSFERS, AGREEMENT],
+        Kind::Batch => &[RW_REGISTERS, WHOLE_BATCHES, LOST_TRANSACTIONS, AGREEMENT],
         Kind::UniqueIds => &[UNIQUE_IDS, FINAL_TOTAL, AGREEMENT],
         Kind::Sessions => &[SESSIONS, LOST_REGISTER_WRITES, AGREEMENT],
         Kind::BoundedReads => &[BOUNDED_READS, LOST_REGISTER_WRITES, AGREEMENT],
@@ -288,6 +289,7 @@ checkers! {
     SUPERSEDED: siblings::SUPERSEDED, FinalState, direct!(siblings::check_superseded), &[Resurrected];
     BANK: bank::NAME, Invariant, direct!(bank::check), &[WrongTotal, Phantom];
     SOLVENT_BANK: bank::NAME, Invariant, direct!(bank::check_solvent), &[WrongTotal, Phantom, Overdraft];
+    WHOLE_BATCHES: batches::NAME, FinalState, direct!(batches::check), &[TornBatch];
     UNIQUE_IDS: unique_ids::NAME, Invariant, direct!(unique_ids::check), &[Duplicate];
     SESSIONS: sessions::NAME, Invariant, sessions::check,
         &[ReadYourWrites, MonotonicReads, MonotonicWrites, FutureRead, Phantom];

@@ -19,8 +19,10 @@
 //! | siblings | [`crate::types::siblings`] |
 //!
 //! The queue and log checkers find losses themselves, and only use the tally for its counts.
+//! [`batches`] checks that no batch was kept in part.
 
 pub mod agreement;
+pub(crate) mod batches;
 pub mod eventual;
 pub mod final_reads;
 pub mod lost_write;

@@ -44,7 +44,7 @@ pub(crate) fn check(history: &History) -> Judgement {
         let Some(&[.., read]) = tally.admit(&writers, finals.reads_of(key.as_str())) else {
             continue;
         };
-        let Some(&StepReply::Read(held)) = result_for(read, key.as_str()) else {
+        let Some(held) = value_read(read, key) else {
             tally.skip(writers.len(), format!("the final read of {key} returned no value"));
             continue;
         };
@@ -73,6 +73,14 @@ pub(crate) fn check(history: &History) -> Judgement {
         }
     }
     tally.judge(NAME, findings, |found| explain(history, found))
+}
+
+/// Returns the value that a single read or a read-only transaction found for a register.
+fn value_read(read: &Operation, key: &Key) -> Option<Option<Value>> {
+    match (read.reply()?, result_for(read, key.as_str())) {
+        (Reply::Read(held), _) | (_, Some(StepReply::Read(held))) => Some(*held),
+        _ => None,
+    }
 }
 
 /// Returns the writes that may have committed.

@@ -30,6 +30,8 @@ const REQUIRED: &[(&str, &str, &str)] = &[
     ("deletes", "lost-write", "lost-write resurrected"),
     ("sessions", "lost-write", "lost-write"),
     ("bank", "lost-write", "lost-write"),
+    ("batch", "lost-write", "lost-write"),
+    ("batch", "atomicity", "torn-batch"),
     ("watch", "watched-data", "lost-write"),
     ("register", "agreement", "divergence"),
     ("set", "agreement", "divergence"),

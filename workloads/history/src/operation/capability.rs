@@ -34,7 +34,9 @@ pub enum Capability {
     Siblings,
     /// [`Op::Append`] and [`Op::ReadList`].
     ListAppend,
-    /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
+    /// [`Op::Transaction`] with only writes.
+    Batch,
+    /// [`Op::Transaction`] with conditions, reads and writes. It implies `batch`.
     Transaction,
     /// [`Op::Once`].
     IdempotencyKey,
@@ -46,9 +48,32 @@ pub enum Capability {
     Watch,
     /// [`Op::Send`] and [`Op::Poll`].
     Log,
+    /// Appends and list reads in an [`Op::Transaction`]. A driver's `transaction` implies it.
+    #[serde(skip)]
+    TransactionalAppend,
+    /// Deletes in an [`Op::Transaction`]. A driver's `transaction` implies it.
+    #[serde(skip)]
+    TransactionalDelete,
 }
 
 impl Capability {
+    /// Adds the capabilities that follow from those that a driver declares.
+    pub fn with_implied(mut declared: Vec<Capability>) -> Vec<Capability> {
+        const IMPLIED: [(Capability, Capability); 4] = [
+            (Capability::AtomicList, Capability::List),
+            (Capability::Transaction, Capability::Batch),
+            (Capability::Transaction, Capability::TransactionalAppend),
+            (Capability::Transaction, Capability::TransactionalDelete),
+        ];
+
+        for (stronger, weaker) in IMPLIED {
+            if declared.contains(&stronger) && !declared.contains(&weaker) {
+                declared.push(weaker);
+            }
+        }
+        declared
+    }
+
     /// Returns the name used on the command line and in reports.
     pub fn name(self) -> &'static str {
         self.into()

@@ -105,6 +105,7 @@ anomalies! {
     WrongTotal "wrong-total" "a read of all accounts found the wrong total";
     Overdraft "overdraft"
         "a read of all accounts found a negative balance, which this bank forbids";
+    TornBatch "torn-batch" "only some of the keys that one request wrote together are there";
     ReadYourWrites "read-your-writes" "a session read a value older than its own write";
     MonotonicReads "monotonic-reads" "a session read a value and later an older one";
     MonotonicWrites "monotonic-writes"

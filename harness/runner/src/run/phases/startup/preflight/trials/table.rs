@@ -50,6 +50,7 @@ pub(crate) static TRIALS: &[Trial] = &[
     Trial::new("add", |usage| usage.has(OpKind::Add), add),
     Trial::new("siblings", |usage| usage.has(OpKind::WriteSiblings), siblings),
     Trial::new("append", |usage| usage.has(OpKind::Append), append),
+    Trial::new("batches", |usage| usage.needs(Capability::Batch), batch),
     Trial::new("transactions on lists", has_list_transactions, list_transaction),
     Trial::new("conditional transactions", has_conditional_transactions, conditional_transaction),
     Trial::new("queue", |usage| usage.has(OpKind::Enqueue), queue),
@@ -66,11 +67,11 @@ fn has_registers(usage: &Usage) -> bool {
 }
 
 fn has_list_transactions(usage: &Usage) -> bool {
-    usage.has(OpKind::Transaction) && usage.needs(Capability::ListAppend)
+    usage.needs(Capability::TransactionalAppend)
 }
 
 fn has_conditional_transactions(usage: &Usage) -> bool {
-    usage.has(OpKind::Transaction) && !usage.needs(Capability::ListAppend)
+    usage.has(OpKind::Transaction) && usage.needs(Capability::Transaction)
 }
 
 fn register(scratch: &Scratch<'_>) -> Vec<Probe> {
@@ -161,6 +162,17 @@ fn append(scratch: &Scratch<'_>) -> Vec<Probe> {
     let mut probes = vec![(append, Expect::Success)];
     probes.extend(at_each_level(scratch, read_list, &key, Expect::Value(FIRST)));
     probes.push((read_list(absent, Consistency::Linearizable), Expect::Without(FIRST)));
+    probes
+}
+
+fn batch(scratch: &Scratch<'_>) -> Vec<Probe> {
+    let [first, second, absent] =
+        ['a', 'b', 'c'].map(|label| scratch.key(label, OpKind::Transaction));
+    let steps = vec![Step::Write(first.clone(), FIRST), Step::Write(second.clone(), SECOND)];
+
+    let mut probes = vec![(Op::transaction(steps), Expect::Success), holds(&first, FIRST)];
+    probes.extend(at_each_level(scratch, read, &second, Expect::Value(SECOND)));
+    probes.push((read(absent, Consistency::Linearizable), Expect::Absent));
     probes
 }
 
