@@ -16,9 +16,11 @@ pub(crate) use splitbrain_record::Dimension;
 use splitbrain_record::{Diagnostic, Leaders, Use};
 use splitbrain_results::input;
 use splitbrain_targets::description::FileRole;
+use splitbrain_targets::loading::{SPARES, VALUE_SIZE};
 
 use super::calibration::{Calibration, Cause};
 use super::template::Choices;
+use super::variables::max_drift;
 use crate::Refusal;
 use crate::subject::{Subject, Variant};
 
@@ -59,6 +61,16 @@ pub(crate) enum Need {
     NoServices,
     /// The target says which files are snapshots, and how to make them frequent.
     SnapshotFiles,
+    /// The target says how to make snapshots frequent.
+    Snapshots,
+    /// The target can remove a member.
+    Members,
+    /// The target can start a spare node.
+    Spare,
+    /// The target has the setting `value-size`.
+    LargeValues,
+    /// The target says how far a clock may drift.
+    Drift,
     /// The target has a way to promote a node.
     Promote,
     /// The user named a previous version.
@@ -353,6 +365,22 @@ pub(crate) fn check_need(
                 && variant.description.launch.snapshots.is_some(),
             "the target lacks `on-disk.snapshot` or `snapshots`",
         ),
+        Need::Snapshots => {
+            (variant.description.launch.snapshots.is_some(), "the target has no `snapshots`")
+        }
+        Need::Members => (variant.description.admin.remove.is_some(), "the target has no `remove`"),
+        Need::Spare => (
+            variant.description.launch.spare.is_some()
+                && variant.description.general.set.contains_key(SPARES),
+            "the target has no `spare`",
+        ),
+        Need::LargeValues => (
+            variant.description.general.set.contains_key(VALUE_SIZE),
+            "the target has no setting `value-size`",
+        ),
+        Need::Drift => {
+            (max_drift(&variant.description) > 0, "the target has no `explore.max-drift`")
+        }
         Need::Promote => {
             (variant.description.admin.promote.is_some(), "the target has no `promote`")
         }

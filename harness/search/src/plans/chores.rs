@@ -48,10 +48,12 @@ pub(super) fn follow_up(description: &Description, can_lead: bool) -> Vec<Chore<
     chores
 }
 
-/// Returns the chores in a random tour. Outages need several nodes, and take the most time.
+/// Returns the chores in a random tour. Outages take the most time, so a tour that `is_brief` only has
+/// the one that makes a follower install a snapshot.
 pub(super) fn tour<'a>(
     description: &'a Description,
-    has_outages: bool,
+    nodes: u16,
+    is_brief: bool,
     rng: &mut Stream,
 ) -> Vec<Chore<'a>> {
     let mut chores = tasks(description, "random");
@@ -62,12 +64,15 @@ pub(super) fn tour<'a>(
         Chore::SlowDisks,
     ]);
 
-    if has_outages {
-        let snapshots = description.launch.snapshots.as_ref();
+    let snapshots = description.launch.snapshots.as_ref();
+    if nodes > 1 && (!is_brief || snapshots.is_some()) {
         let others_restart = snapshots.is_some_and(|snapshots| snapshots.restart_others);
         let writes = snapshots.map_or(0, |snapshots| snapshots.behind()).max(MISSED_MIN);
-        let absent: &[&str] =
-            if description.reports_leader() { &["leader", "follower"] } else { &["random"] };
+        let absent: &[&str] = match (description.reports_leader(), is_brief) {
+            (true, false) => &["leader", "follower"],
+            (true, true) => &["follower"],
+            (false, _) => &["random"],
+        };
         chores.extend(absent.iter().map(|node| Chore::Outage { node, writes, others_restart }));
     }
 

@@ -93,10 +93,10 @@ impl<'a> FaultContext<'a> {
         let description = &self.variant.description;
         if parts[0].name == CRASH_IMAGES {
             self.check_images()?;
-            let has_outages = value(draw, "outages")? && self.nodes > 1;
+            let is_brief = !value::<bool>(draw, "outages")?;
             // The user's writer may run only once. Its recoveries are recorded on crash images instead.
             if !self.variant.base.target.runs_commands() {
-                let tour = chores::tour(description, has_outages, draw.rng);
+                let tour = chores::tour(description, self.nodes, is_brief, draw.rng);
                 let start = json!({ "at": "2s" });
                 self.add_chores(&mut drawn, &tour, start, "1E + 500ms..1500ms", draw)?;
             }

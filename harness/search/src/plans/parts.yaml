@@ -75,9 +75,11 @@ choose:
       - watch: { watchers: 3, wait-ms: 150, deletes: 30 }
       - queue: {}
       - bank: {}
-      - idempotent-retry: {}
+      - idempotent-retry: { again: 50, apart: 60 }
       - sessions: { consistency: session }
-  with-leases: [[lock: {}]]
+      - deletes: { keys: 30 }
+  # These rely on correct clocks.
+  with-leases: [[lock: { ttl-ms: 800 }, bounded-reads: {}]]
   # Whether the victim is put to work after the fault; see chores.rs.
   follow-up: [false]
   # Whether to use the target's `snapshots` settings.

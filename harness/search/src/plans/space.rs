@@ -44,9 +44,7 @@ const KEY_BY_KEY_MAX: Time = Time::from_secs(5);
 /// The maximum number of clients in any plan.
 const CLIENTS_MAX: u16 = 60;
 
-/// How many bytes a large value has, and the operation rate to use with large values. Logs then
-/// grow by about a megabyte a second, so they roll over and get compacted within one run.
-const LARGE_VALUE: u32 = 50_000;
+/// The operation rate to use with large values. Logs then grow by about half a megabyte a second.
 const LARGE_VALUE_RATE: u32 = 30;
 
 /// A client's timeout is at least this many times the median latency.
@@ -343,13 +341,10 @@ impl Space {
         self.file_operations.iter().map(trigger).collect()
     }
 
-    /// Returns the target with large values, if it has a setting for their size.
+    /// Returns the target with values of mixed sizes, if it has a setting for their size.
     fn with_large_values(&self, variant: &Variant, target: &TargetSpec) -> TargetSpec {
-        if !variant.description.general.set.contains_key(VALUE_SIZE) {
-            return target.clone();
-        }
-        self.subject
-            .with_settings(target, &[(VALUE_SIZE.to_string(), LARGE_VALUE.to_string())].into())
+        let Some(size) = variant.description.mixed_value_size() else { return target.clone() };
+        self.subject.with_settings(target, &[(VALUE_SIZE.to_string(), size.to_string())].into())
     }
 
     /// Returns the workload if the user's selection and the guarantee allow it.

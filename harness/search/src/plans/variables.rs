@@ -89,7 +89,7 @@ fn lag(description: &Description, calibration: Calibration) -> Time {
 }
 
 /// Returns how much a node's monotonic clock may drift, in whole percent.
-pub(super) fn max_drift(description: &Description) -> u16 {
+pub(crate) fn max_drift(description: &Description) -> u16 {
     description.general.explore.max_drift.map_or(0, |drift| drift.hundredths() / 100)
 }
 

@@ -12,16 +12,18 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::RequiredEvidence;
 use splitbrain_record::{Obstacle, Use};
 use splitbrain_runner::suite::Run;
+use splitbrain_workloads::WorkloadSpec;
 
-use super::list::{Instance, Test};
+use super::coverage::Coverage;
+use super::list::{Instance, TRANSITIONS, Test};
 use crate::Refusal;
 use crate::application::Victim;
 use crate::plans::calibration::Calibration;
 use crate::plans::catalog::Need;
 use crate::plans::catalog::{Part, StepTemplate, check_need, size_name};
 use crate::plans::space::Space;
-use crate::plans::template::Choices;
-use crate::plans::variables::patience;
+use crate::plans::template::{Choices, literal};
+use crate::plans::variables::{max_drift, patience};
 use crate::subject::Variant;
 
 /// The byte counts for `$every-size`. Each is about half as large again as the one before.
@@ -44,7 +46,7 @@ pub(super) struct Fitted {
 }
 
 impl Store<'_> {
-    pub(super) fn fit(&self, instance: &Instance) -> Fitted {
+    pub(super) fn fit(&self, instance: &Instance, coverage: &Coverage) -> Fitted {
         let test = instance.template;
         if !self.meets(&test.needs) {
             return Fitted::default();
@@ -65,11 +67,13 @@ impl Store<'_> {
             shape.choose.insert(name.to_string(), vec![value]);
         }
 
-        let mut steps: Vec<StepTemplate> =
-            test.steps.iter().flat_map(|step| self.expand(step)).collect();
-        if test.steps.is_empty() {
-            steps.push(StepTemplate::default());
+        if !test.prefers_workloads {
+            let mut candidates = self.space.combinable_workloads();
+            coverage.prioritize(&mut candidates);
+            shape.choose.insert("if-possible".to_string(), vec![literal(json!(candidates))]);
         }
+
+        let steps = self.steps(test);
 
         // Most stores allow every step, and validating a plan is slow.
         let mut whole = shape.clone();
@@ -109,6 +113,20 @@ impl Store<'_> {
         Fitted { run, obstacle }
     }
 
+    /// Returns the test's steps that make sense for this store.
+    fn steps(&self, test: &Test) -> Vec<StepTemplate> {
+        let templates = match &test.at_each_transition {
+            Some(disturbance) => {
+                let is_skipped = |name| self.variant.guarantee.skip.contains_key(name);
+                let wanted = TRANSITIONS.iter().filter(|change| !change.is.iter().any(is_skipped));
+                wanted.map(|transition| transition.step(disturbance)).collect()
+            }
+            None if test.steps.is_empty() => vec![StepTemplate::default()],
+            None => test.steps.clone(),
+        };
+        templates.iter().flat_map(|step| self.expand(step)).collect()
+    }
+
     fn meets(&self, needs: &[Need]) -> bool {
         needs.iter().all(|need| check_need(*need, self.variant, self.calibration).is_ok())
     }
@@ -126,7 +144,7 @@ impl Store<'_> {
         Some(Obstacle::NotApplicable(why.to_string()))
     }
 
-    /// Returns a copy of a step for each process that it hits in turn.
+    /// Returns a copy of a step for each process that it hits in turn, or for each task.
     fn expand(&self, step: &StepTemplate) -> Vec<StepTemplate> {
         if !self.meets(&step.needs) {
             return Vec::new();
@@ -141,6 +159,10 @@ impl Store<'_> {
         let faults = copy_for_each(&step.faults, "$every-node", &nodes);
         let faults = copy_for_each(&faults, "$every-size", &SIZES.map(Json::from));
         let copies = copy_for_each(&[faults], "$each", possible_leaders);
+
+        let tasks = self.variant.description.admin.tasks.keys();
+        let tasks: Vec<Json> = tasks.map(|name| literal(name.as_str())).collect();
+        let copies = copy_for_each(&copies, "$each-task", &tasks);
         copies.into_iter().map(|faults| StepTemplate { faults, ..step.clone() }).collect()
     }
 
@@ -171,7 +193,18 @@ impl Store<'_> {
         };
         let talks_to_peers = self.calibration.resources.peer_links != Use::Unused;
 
+        // A store may not log that it installs a snapshot, but its catch-up begins with it.
+        let snapshots = description.launch.snapshots.as_ref();
+        let installing = match snapshots.and_then(|snapshots| snapshots.log.as_deref()) {
+            Some(text) => json!({ "event": "log-line", "match": literal(text), "node": "source" }),
+            None => json!({ "event": "byte-received", "nth": 3000, "node": "source" }),
+        };
+
         let variables = [
+            ("installing", installing),
+            ("has-spare", json!(self.meets(&[Need::Spare]))),
+            ("newcomer", json!(NodeId(base.target.nodes + 1))),
+            ("slowest-clock", json!(format!("{}%", 100 - max_drift(description).min(99)))),
             ("leader", json!(if has_leader { "leader" } else { "n1" })),
             ("follower", json!(if has_leader { "follower" } else { "n2" })),
             ("until-failover", until_failover),
@@ -192,6 +225,9 @@ impl Store<'_> {
         run.seed = None;
         run.progress = self.infers_progress(test);
         require_faults(&mut run, test);
+        if !test.prefers_workloads {
+            restore_order(&mut run, &self.space.combinable_workloads());
+        }
 
         self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
         Ok(run)
@@ -204,6 +240,17 @@ fn obstacle(refusal: Refusal, test: &Test) -> Obstacle {
         Refusal::Unsupported(why) => Obstacle::Target(why),
         Refusal::Malformed(why) => panic!("the standard test {} is invalid: {why}", test.name),
     }
+}
+
+/// Sorts a test's workloads like `listed`. The faults' conditions count the first workload's writes,
+/// so that must be one which writes steadily.
+fn restore_order(run: &mut Run, listed: &[WorkloadSpec]) {
+    let mut all = std::mem::take(&mut run.alongside);
+    all.insert(0, run.workload.clone());
+    all.sort_by_key(|workload| listed.iter().position(|other| other.name() == workload.name()));
+
+    run.workload = all.remove(0);
+    run.alongside = all;
 }
 
 /// Replaces each template that mentions `variable` with one copy for each value.

@@ -8,6 +8,7 @@ use serde_json::Value as Json;
 use splitbrain_config::units::Time;
 use splitbrain_record::{FaultKind, Resources, Use};
 
+use super::transition::Transition;
 use crate::application::{Role, Victim};
 use crate::plans::calibration::Cause;
 use crate::plans::catalog::{Need, StepTemplate};
@@ -15,21 +16,28 @@ use crate::plans::template::Choices;
 use crate::subject::Variant;
 
 /// The standard tests, in order.
-pub(crate) static TESTS: LazyLock<Vec<Test>> = LazyLock::new(|| {
-    let parsed = splitbrain_config::parse::<File>("tests.yaml", include_str!("tests.yaml"));
-    let (File { choose, mut tests }, _) = parsed.unwrap_or_else(|error| panic!("{error}"));
+pub(crate) static TESTS: LazyLock<&[Test]> = LazyLock::new(|| &FILE.tests);
 
-    for test in &mut tests {
-        let own = std::mem::replace(&mut test.choose, choose.clone());
+/// The rare transitions, in the order in which a test goes through them.
+pub(super) static TRANSITIONS: LazyLock<&[Transition]> = LazyLock::new(|| &FILE.transitions);
+
+static FILE: LazyLock<File> = LazyLock::new(|| {
+    let parsed = splitbrain_config::parse::<File>("tests.yaml", include_str!("tests.yaml"));
+    let (mut file, _) = parsed.unwrap_or_else(|error| panic!("{error}"));
+
+    for test in &mut file.tests {
+        let own = std::mem::replace(&mut test.choose, file.choose.clone());
+        test.prefers_workloads = own.contains_key("if-possible") || own.contains_key("workloads");
         test.choose.extend(own);
     }
-    tests
+    file
 });
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct File {
     choose: Choices,
+    transitions: Vec<Transition>,
     tests: Vec<Test>,
 }
 
@@ -46,9 +54,13 @@ pub(crate) struct Test {
     #[schemars(with = "Option<String>")]
     pub(super) any_of: Option<FaultKind>,
     pub(super) choose: Choices,
+    /// Whether `choose` says which workloads to run, or how many.
+    #[serde(skip)]
+    pub(super) prefers_workloads: bool,
     pub(super) progress: Option<Vec<Need>>,
     pub(super) faults: Vec<Json>,
     pub(super) steps: Vec<StepTemplate>,
+    pub(super) at_each_transition: Option<Vec<Json>>,
     pub(super) needs_first_step: bool,
     pub(super) images: Option<Time>,
     pub(super) otherwise: Option<Vec<Json>>,

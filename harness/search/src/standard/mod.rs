@@ -6,10 +6,11 @@
 //!                     failover take?         faults that can't affect the store
 //! ```
 //!
-//! `tests.yaml` lists the tests, `fit` adapts one of them to a store, `survey` decides which are
-//! due, and `selection` which of those this machine runs. [`StandardSuite`] hands them to a suite's
-//! campaign. A search opens with the same tests.
+//! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `coverage` spreads the
+//! workloads over them. `survey` decides which are due, and `selection` which of those this machine
+//! runs. [`StandardSuite`] hands them to a suite's campaign. A search opens with the same tests.
 
+mod coverage;
 mod estimate;
 mod fit;
 pub(crate) mod list;
@@ -17,6 +18,7 @@ pub(crate) mod selection;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
+mod transition;
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;

@@ -13,13 +13,14 @@ use splitbrain_record::{
 };
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
-use splitbrain_workloads::WorkloadSpec;
 
+use super::coverage::Coverage;
 use super::fit::{Fitted, Store};
 use super::list::{self, Instance, Measurement, Resource, TESTS, Test};
 use crate::plans::calibration::{
     Calibration, Cause, Failover, convergence_time, failover_time, rate_limit,
 };
+use crate::plans::catalog::{Need, check_need};
 use crate::plans::space::Space;
 use crate::subject::{PROGRESS, Subject, Variant};
 
@@ -99,6 +100,7 @@ pub(crate) struct Survey {
     pub scope: StandardScope,
     /// The test of crash images, once it is due.
     pub images: Option<&'static Test>,
+    pub(super) coverage: Coverage,
 }
 
 impl Survey {
@@ -119,7 +121,9 @@ impl Survey {
             stopped_by: None,
             untested: Vec::new(),
         };
-        let mut survey = Survey { tests: Vec::new(), failover: None, scope, images: None };
+        let coverage = Coverage::default();
+        let mut survey =
+            Survey { tests: Vec::new(), failover: None, scope, images: None, coverage };
 
         let mut by_stage: Vec<&Test> = TESTS.iter().collect();
         by_stage.sort_by_key(|test| test.stage());
@@ -214,7 +218,7 @@ impl Survey {
         let template = test.template;
         let name = test_name(&store.space.subject, store.variant, test);
 
-        let Fitted { run, mut obstacle } = store.fit(test);
+        let Fitted { run, mut obstacle } = store.fit(test, &self.coverage);
         if template.images.is_some() && obstacle.is_none() {
             self.images = Some(template);
             self.scope.tests.push(name.clone());
@@ -229,6 +233,10 @@ impl Survey {
         }
 
         let Some(run) = run else { return };
+        if template.measures != Some(Measurement::Baseline) {
+            self.coverage.add(&run);
+        }
+
         let observes = template.measures.map(|measurement| observation(measurement, store));
         self.scope.tests.push(name.clone());
         self.tests.push(ReadyTest { template, run: Run { name, ..run }, observes });
@@ -247,6 +255,15 @@ impl Survey {
                 "replicas",
                 "they were not compared, because the target has no local reads",
             ));
+        }
+
+        // Without these keys, whole tests or steps are left out.
+        let lacks = |need| check_need(need, variant, Calibration::ASSUMED).is_err();
+        if !lacks(Need::History) && lacks(Need::LargeValues) {
+            unchecked.push(("large-values", "the target has no setting `value-size`"));
+        }
+        if has_replicas && lacks(Need::Snapshots) {
+            unchecked.push(("installing a snapshot", "the target has no `snapshots`"));
         }
 
         // Each test then hits other nodes, and none is missing from the list.
@@ -270,34 +287,14 @@ impl Survey {
 
     /// Names the workloads that the tests run, and those that the target could run but they don't.
     fn list_workloads(&mut self, space: &Space, variant: &Variant) {
-        let StandardScope { workloads, untested, .. } = &mut self.scope;
         // Under a rate limit, the baseline has workloads that meet no fault.
-        let has_faults = self.tests.len() > 1;
-        for ReadyTest { run, .. } in &self.tests[usize::from(has_faults)..] {
-            for workload in std::iter::once(&run.workload).chain(&run.alongside) {
-                if !workloads.iter().any(|name| name == workload.name()) {
-                    workloads.push(workload.name().to_string());
-                }
-            }
+        let mut coverage = self.coverage.clone();
+        if let [baseline] = &self.tests[..] {
+            coverage.add(&baseline.run);
         }
 
-        // A workload's last form needs the fewest operations.
-        let candidates = space.combinable_workloads();
-        for forms in candidates.chunk_by(|form, next| form.name() == next.name()) {
-            let simplest: &WorkloadSpec = &forms[forms.len() - 1];
-            let name = simplest.name().to_string();
-            if !workloads.contains(&name) {
-                let why = variant.check_workload(simplest).err();
-                let why = why.map_or("cannot run beside the other workloads".to_string(), |why| {
-                    why.to_string()
-                });
-                untested.push(Untested {
-                    name,
-                    is_partial: false,
-                    obstacle: Obstacle::Target(why),
-                });
-            }
-        }
+        self.scope.workloads = coverage.names();
+        self.scope.untested.extend(coverage.untested(&space.combinable_workloads(), variant));
     }
 }
 
@@ -343,7 +340,9 @@ fn observation(measurement: Measurement, store: &Store<'_>) -> Observation {
     let tests = list::instances(store.variant);
     let mut clock_tests = tests.filter(|test| test.template.uses == Some(Resource::WallClock));
     let is_open = match measurement {
-        Measurement::Baseline => clock_tests.any(|test| store.fit(&test).run.is_some()),
+        Measurement::Baseline => {
+            clock_tests.any(|test| store.fit(&test, &Coverage::default()).run.is_some())
+        }
         Measurement::Failover(_) => store.calibration.resources.wall_clock == Use::Unused,
     };
     if is_open { Observation::ResourcesAndClocks } else { Observation::Resources }

@@ -1,5 +1,6 @@
 //! Tests which standard tests a store gets, without starting any processes.
 
+use splitbrain_history::operation::Capability;
 use splitbrain_record::{Obstacle, Resources, RunResult, Use};
 use splitbrain_runner::suite;
 use splitbrain_targets::KnownTargets;
@@ -172,6 +173,83 @@ fn a_store_with_epochs_must_fail_over() {
 
     assert!(needs_waiver("epoch: /term"));
     assert!(!needs_waiver("nodes: 3"));
+}
+
+/// Returns the built-in store's target, with a task and without its list of workloads.
+fn rich() -> Description {
+    let target = include_str!("../../../../workloads/stores/builtin/target.yaml");
+    let mut target = Description::parse(target).unwrap();
+    target.general.check = None;
+    target.general.explore.guarantees.clear();
+    target.admin.tasks = full().admin.tasks;
+    target
+}
+
+/// Returns the survey for a store whose measurements have all passed.
+fn complete(target: Description) -> Survey {
+    after(target, &[passed(Resources::default()); 3])
+}
+
+#[test]
+fn whatever_a_target_declares_is_used_under_faults() {
+    let declared = rich().capabilities();
+
+    let survey = complete(rich());
+
+    // The audit and the set use these without needing them.
+    let implied = [Capability::LocalRead, Capability::List, Capability::AtomicList];
+    for capability in declared.into_iter().filter(|declared| !implied.contains(declared)) {
+        assert!(survey.coverage.uses(capability), "{capability}");
+    }
+
+    let mut settings = survey.tests.iter().filter_map(|test| test.run.target.as_ref());
+    assert!(settings.any(|target| target.all_settings().contains_key("value-size")));
+}
+
+#[test]
+fn workloads_that_cannot_run_together_take_turns() {
+    let survey = complete(rich());
+
+    let tests_with = |name: &str| {
+        let runs = survey.tests[1..].iter().map(|test| &test.run);
+        let workloads = runs.flat_map(|run| run.alongside.iter().chain([&run.workload]));
+        workloads.filter(|workload| workload.name() == name).count()
+    };
+    for name in ["register", "deletes", "append", "idempotent-retry", "lock"] {
+        assert!(tests_with(name) > 2, "{name}");
+    }
+}
+
+#[test]
+fn what_a_target_lacks_is_listed_with_its_key() {
+    let untested = complete(small("nodes: 3")).scope.untested;
+
+    let why = |name| untested.iter().find(|test| test.name == name).unwrap().obstacle.why();
+    assert!(why("idempotent-retry").contains("`once`"));
+    assert!(why("deletes").contains("`http.delete`"));
+    assert!(why("large-values").contains("`value-size`"));
+    assert!(why("installing a snapshot").contains("`snapshots`"));
+}
+
+#[test]
+fn every_transition_is_disturbed_in_every_way() {
+    let survey = complete(rich());
+
+    let ways = ["", "-crash", "-partition", "-restart"].map(|way| format!("transitions{way}"));
+    for (name, added) in ways.iter().zip([0, 1, 1, 2]) {
+        let test = survey.tests.iter().find(|test| test.run.name == *name).unwrap();
+        let faults: Vec<usize> = test.run.steps.iter().map(|step| step.faults.len()).collect();
+
+        // A snapshot, one task, a new member and a removal.
+        assert_eq!(faults, [1, 1, 2, 2].map(|cause| cause + added), "{name}");
+    }
+}
+
+#[test]
+fn a_store_without_transitions_has_no_tests_for_them() {
+    let scope = complete(small("nodes: 3")).scope;
+
+    assert!(scope.tests.iter().all(|name| !name.starts_with("transitions")), "{:?}", scope.tests);
 }
 
 #[test]

@@ -14,6 +14,7 @@
 #   images      how long to test crash images at least, instead of running any steps
 #   needs       what the store must have for a test or a step to make sense
 #   for-each    a kind of process; see ../application.rs. Each one gets a copy of the test, such as `db-outage`.
+#   at-each-transition  faults that disturb a transition. The test gets a step for each one under `transitions`.
 #   needs-first-step    whether the rest of the test is pointless without its first step
 #
 #   $leader, $follower    those roles, or n1 and n2 if the store reports no leader
@@ -23,6 +24,12 @@
 #   $until-failover       until another node leads or, if the store reports no leader, until writes go on
 #   $peers                the links between nodes, or the links to services if the nodes use no others
 #   $every-size           the fault is copied for sizes from 3 kB to 50 kB
+#   $each-task            the step is repeated for each of the target's tasks
+#   $installing           the event that `source` begins to install a snapshot
+#   $newcomer             the first spare node, if the target `$has-spare`
+#   $slowest-clock        the lowest clock rate that `explore.max-drift` allows
+#
+# A test that chooses neither `if-possible` nor `workloads` gets the least tested workloads first; see coverage.rs.
 
 choose:
   workload: [null]
@@ -34,6 +41,54 @@ choose:
   snapshots: [false]
   begins-old: [false]
   upgrade: [null]
+
+# What a node does rarely. The faults under `cause` bring a transition about, and `skip` accepts the names under `is`.
+#
+#   $subject    the node that goes through the transition
+#   $cut        the node whose isolation disturbs it most
+#   $during     when it is under way
+#   $after      when it has just ended, for a fault that follows one which began `$during` it
+transitions:
+  - is: [catch-up]
+    needs: [store, peers, snapshots]
+    cause:
+      - partition: { isolate: $follower, scope: $peers, action: reject, when: $serving, at-most: $patience, for: $lag + 1s }
+      - $drop-old-entries
+    choose:
+      subject: source
+      cut: source
+      during: { trigger: $installing, at-most: $lag + 6E + 4s }
+      after: { at: 500ms }
+
+  - is: [maintenance]
+    needs: [store]
+    cause: [task: { name: $each-task, node: $leader, label: cause, for: 6E + 8s }]
+    choose:
+      subject: source
+      cut: source
+      during: { at: 40ms }
+      after: &cause-healed { trigger: { event: fault-healed, label: cause } }
+
+  # Slow links stretch each step of a change. The newcomer begins as a learner, if the store has those.
+  - is: [membership, replace-member]
+    needs: [peers, history, known-leader, spare]
+    cause:
+      - &slow-change { delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: cause } } } }
+      - membership: { change: add, label: cause, for: 6E + 20s }
+    choose:
+      subject: $newcomer
+      cut: leader
+      during: { trigger: { event: byte-received, node: $newcomer, nth: 1500 }, at-most: 4E + 20s }
+      after: *cause-healed
+
+  - is: [membership, replace-member]
+    needs: [history, known-leader, minority, members]
+    cause: [*slow-change, membership: { change: remove, node: follower, label: cause, for: 6E + 20s }]
+    choose:
+      subject: leader
+      cut: leader
+      during: { at: 50ms }
+      after: *cause-healed
 
 tests:
   - name: nothing-breaks
@@ -237,13 +292,38 @@ tests:
           - partition: { ...: $successor, trigger: $first-write }
           - $voter
 
+  # The next four tests go through the same transitions. Here nothing disturbs them, so the clients that wait at a node
+  # see what a transition does to its memory.
+  - name: transitions
+    choose: &transitions { snapshots: [true], spare: [$has-spare], rate: [2R], duration: [60E + 240s], warm-up: [2s] }
+    at-each-transition: []
+
+  - name: transitions-crash
+    any-of: kill
+    choose: *transitions
+    at-each-transition: [kill: { node: $subject, ...: $during, for: 10ms }]
+
+  - name: transitions-partition
+    needs: [peers]
+    any-of: partition
+    choose: *transitions
+    at-each-transition: [partition: { isolate: $cut, scope: $peers, action: $hold, ...: $during, for: 2E + 500ms }]
+
+  # The load is held until the restart, so that no later snapshot covers the damage.
+  - name: transitions-restart
+    any-of: kill
+    choose: *transitions
+    at-each-transition:
+      - partition: { isolate: all, scope: clients, action: reject, ...: $during, until: { trigger: { event: fault-healed, label: restart } } }
+      - kill: { node: $subject, label: restart, ...: $after, for: 10ms }
+
   # An isolated node may take seconds to give up on the others, and only then respond from its own copy. The partition
   # outlasts two waits of 5 s, because a read that was sent when it began may legitimately return the old value. The
   # rate is low, so that the requests lost in the failover don't block all the clients on the majority side.
   - name: long-partition
     needs: [store]
     progress: []
-    choose: { clients: [48], rate: [0.3R], timeout: [1E + 8s] }
+    choose: { clients: [48], rate: [0.3R], timeout: [1E + 8s], if-possible: [[$without-leases, $with-leases]] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $widest-scope, action: $hold, for: 1E + 11s }]
       # A store that fails over after a kill must also replace a leader that can reach nobody.
@@ -345,8 +425,8 @@ tests:
           - partition: { isolate: other-follower, scope: $peers, action: $hold, for: 600ms }
           - kill: { node: leader, at: 400ms, for: 1.5E + 500ms }
 
-  # Once the leader is gone too, the cluster depends on the new member. The load is held from the removal until the
-  # restart, so that no later snapshot covers the change.
+  # Once the leader is gone too, the cluster depends on the new member. An isolated leader is then asked to remove all
+  # others at once, which it must refuse.
   - name: replace-member
     is: [membership]
     needs: [peers, history]
@@ -357,11 +437,58 @@ tests:
       - faults: [membership: { change: replace, node: $follower, for: 4E + 20s }]
       - needs: [failover]
         faults: [kill: { node: leader, for: 1.5E + 500ms }]
-      - needs: [known-leader, minority]
+      - needs: [failover-by-cut, minority]
         faults:
-          - partition: { isolate: all, scope: clients, action: reject, until: { trigger: { event: fault-healed, label: restart } } }
-          - membership: { change: remove, node: follower, label: removal, at: 200ms, for: 4E + 20s }
-          - kill: { node: leader, label: restart, trigger: { event: fault-healed, label: removal, delay: 500ms }, for: 200ms }
+          - partition: { isolate: leader, scope: $peers, action: $hold, for: 3E + 1s }
+          - membership: { change: abandon, node: source, for: 2E }
+
+  # A follower misses more bytes than fit into one message. Large records are also the ones that a power failure tears.
+  - name: large-values
+    needs: [store, history, large-values]
+    any-of: kill
+    choose: { workloads: [2], large-values: [true], timeout: [1E + 1s] }
+    steps:
+      - needs: [peers]
+        faults: [kill: { node: $follower, until: { acknowledged: 35 }, at-most: 4E + 6s }]
+      - faults: [kill: { node: $leader, for: 1.5E }]
+      - faults: [disk-torn: { node: all, when: $serving, for: 300ms, down: 50ms }]
+
+  # The requests of a whole second are held back, and then arrive as fast as the store takes them. That fills its batches,
+  # pipelines and queues, and a fault hits before they have drained.
+  - name: bursts
+    needs: [store, history]
+    any-of: partition
+    choose:
+      workloads: [2]
+      clients: [60]
+      rate: [2.5R]
+      timeout: [1E + 1500ms]
+      rest: [0.3E]
+      burst: [{ partition: { isolate: all, scope: clients, action: $hold, label: held, when: $serving, at-most: $patience, for: 1s } }]
+      midway: [{ trigger: { after: [{ event: fault-healed, label: held }], event: acknowledged-write, nth: 15 }, at-most: 4E + 5s }]
+    steps:
+      - faults: [$burst, kill: { node: $leader, ...: $midway, for: 10ms }]
+      - needs: [peers]
+        faults: [$burst, partition: { isolate: $leader, scope: $peers, action: reject, ...: $midway, for: 1.5E }]
+      - faults: [$burst, power-failure: { node: all, ...: $midway, for: 10ms, down: 10ms }]
+
+  # An isolated leader's clock is as slow as the target allows, so its lease lasts longest. Followers that lose their
+  # connection may campaign as early as they can.
+  - name: slow-clock
+    needs: [store, minority, failover-by-cut, drift]
+    any-of: clock-drift
+    choose:
+      if-possible: [[register: { keys: 1, reads: 85, compare-and-sets: 0 }]]
+      clients: [60]
+      rate: [4R]
+      timeout: [0.4E]
+      rest: [0.5E]
+    steps:
+      - repeat: 3
+        faults:
+          - clock-drift: { node: leader, rate: $slowest-clock, when: $serving, at-most: $patience, for: 2.5E + 200ms }
+          - partition: { isolate: source, scope: $peers, action: $hold, at: 200ms, for: 2.5E }
+          - reset: { node: source, scope: $peers, for: 50ms }
 
   # A node may only read its clock when it starts or takes over, so those happen under wrong clocks too.
   - name: clock-skew
@@ -440,11 +567,12 @@ tests:
           - partition: { isolate: source, scope: $peers, direction: outbound, action: $hold, at: 3E + 3s, for: 2E + 3s }
 
   # The leader first can't receive, and later can't send.
-  # An asynchronous replica may send nothing to its leader, so the first cut can be without effect.
+  # An asynchronous replica may send nothing to its leader, so the first cut can be without effect. The rest lets a lease
+  # expire at the deposed leader, although its holder renews it elsewhere.
   - name: one-way-partition
     needs: [store]
     any-of: partition
-    choose: { timeout: [3E] }
+    choose: { timeout: [3E], if-possible: *locks-first, rest: [1E + 1500ms] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $peers, direction: inbound, action: $hold, for: 2E + 1s }]
       - faults: [partition: { isolate: $leader, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]

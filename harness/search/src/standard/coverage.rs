@@ -1,0 +1,121 @@
+//! Makes sure that whatever a target declares is used under faults, or is listed as not tested.
+//!
+//! Some workloads can't run together. So a test without a preference of its own first takes the
+//! workloads that use a feature which no earlier test has used, and then those that ran longest ago.
+//! For example, if the previous test ran `register`, the next one runs `deletes` in its place.
+
+use splitbrain_history::operation::Capability;
+use splitbrain_record::{Obstacle, Untested};
+use splitbrain_runner::suite::Run;
+use splitbrain_targets::description::Description;
+use splitbrain_workloads::WorkloadSpec;
+
+use crate::subject::Variant;
+
+/// The workloads in the tests with faults that are planned so far, once for each test.
+#[derive(Clone, Default)]
+pub(super) struct Coverage {
+    workloads: Vec<WorkloadSpec>,
+}
+
+impl Coverage {
+    pub(super) fn add(&mut self, run: &Run) {
+        self.workloads.push(run.workload.clone());
+        self.workloads.extend(run.alongside.iter().cloned());
+    }
+
+    /// Returns the workloads' names, in the order in which they first run.
+    pub(super) fn names(&self) -> Vec<String> {
+        let mut names: Vec<String> = Vec::new();
+        for workload in &self.workloads {
+            if !names.iter().any(|name| name == workload.name()) {
+                names.push(workload.name().to_string());
+            }
+        }
+        names
+    }
+
+    pub(super) fn uses(&self, capability: Capability) -> bool {
+        self.workloads.iter().any(|workload| workload.needs().contains(&capability))
+    }
+
+    /// Moves the workloads that the next test should prefer to the front.
+    pub(super) fn prioritize(&self, candidates: &mut [WorkloadSpec]) {
+        // The first test takes them as they are listed, which is by their importance.
+        if self.workloads.is_empty() {
+            return;
+        }
+
+        candidates.sort_by_cached_key(|candidate| {
+            let is_familiar = candidate.needs().into_iter().all(|need| self.uses(need));
+            let mut earlier = self.workloads.iter();
+            (is_familiar, earlier.rposition(|earlier| earlier.name() == candidate.name()))
+        });
+    }
+
+    /// Lists the `candidates` that no test runs, and says how to get them.
+    pub(super) fn untested(&self, candidates: &[WorkloadSpec], variant: &Variant) -> Vec<Untested> {
+        let names = self.names();
+        let declared = variant.description.capabilities();
+        let lacks = |workload: &WorkloadSpec| {
+            let mut needs = workload.adapted(&declared).needs();
+            needs.retain(|need| !declared.contains(need));
+            needs
+        };
+
+        // A workload's last form needs the fewest operations.
+        let forms = candidates.chunk_by(|form, next| form.name() == next.name());
+        let mut left_out: Vec<&WorkloadSpec> = forms.filter_map(|forms| forms.last()).collect();
+        left_out.retain(|workload| !names.iter().any(|name| name == workload.name()));
+
+        // One reason for all of them keeps the screen short.
+        let lacking: Vec<Capability> = left_out.iter().copied().flat_map(lacks).collect();
+        let undeclared = ask_for(&lacking, &variant.description);
+
+        let untested = |workload: &WorkloadSpec| {
+            let why = match variant.check_workload(workload) {
+                Err(_) if !lacks(workload).is_empty() => undeclared.clone(),
+                Err(why) => why.to_string(),
+                Ok(()) => "cannot run beside the other workloads".to_string(),
+            };
+            let name = workload.name().to_string();
+            Untested { name, is_partial: false, obstacle: Obstacle::Target(why) }
+        };
+        left_out.into_iter().map(untested).collect()
+    }
+}
+
+/// Names the keys that would give a target the `lacking` capabilities.
+fn ask_for(lacking: &[Capability], description: &Description) -> String {
+    let has_driver = description.client.driver.is_some();
+
+    let mut keys = Vec::new();
+    for &capability in lacking {
+        let key = if has_driver { capability.to_string() } else { http_key(capability) };
+        let key = format!("`{key}`");
+        if !keys.contains(&key) {
+            keys.push(key);
+        }
+    }
+
+    let place = if has_driver { "the target's `can`" } else { "the target" };
+    format!("{place} lacks {}", keys.join(", "))
+}
+
+/// Returns the key that declares a capability in a target without a driver.
+fn http_key(capability: Capability) -> String {
+    let key = match capability {
+        Capability::AtomicList => "http.list",
+        Capability::BoundedRead => "consistency.bounded",
+        Capability::FencingToken => "http.write-guarded",
+        Capability::IdempotencyKey => "once",
+        Capability::ListAppend => "http.append",
+        Capability::LocalRead => "consistency.local",
+        Capability::Lock => "http.acquire",
+        Capability::Log => "http.send",
+        Capability::SessionRead => "consistency.session",
+        Capability::Siblings => "http.read-siblings",
+        same_name => return format!("http.{same_name}"),
+    };
+    key.to_string()
+}
