@@ -216,10 +216,6 @@ when:
             - { POST: /shards/move, body: { start: "", end: a000, to: g2 } }
             - { POST: /shards/move, body: { start: e000, to: g1 } }
           observe: { GET: /shards/owner/r4 }
-        # For partitioning=range.
-        move-registers:
-          steps: [{ POST: /shards/move, body: { start: r, end: s, to: g1 } }]
-          observe: { GET: /shards/owner/r4 }
       voters: null
       learners: null
       promote: null
@@ -230,6 +226,12 @@ when:
       seen: null
       consistency: { session: null }
       http: { watch: null, send: null, poll: null }
+  partitioning:
+    range:
+      tasks:
+        move-registers:
+          steps: [{ POST: /shards/move, body: { start: r, end: s, to: g1 } }]
+          observe: { GET: /shards/owner/r4 }
   fsync:
     always: { survives: power-failure }
     "*": &unsynced { survives: kill }
@@ -303,4 +305,4 @@ explore:
   max-drift: 30%
   guarantees:
     # All workloads but `log`, whose messages expire with each snapshot.
-    - workloads: [register, set, append, counter, bank, queue, lock, sessions, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]
+    - workloads: [register, set, append, counter, bank, queue, lock, sessions, bounded-reads, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]

@@ -409,7 +409,7 @@ fn check_parts(
 fn prevents_snapshots(workload: &WorkloadSpec, description: &Description) -> bool {
     let snapshots = description.launch.snapshots.as_ref();
     snapshots.is_some_and(|snapshots| snapshots.few_keys)
-        && matches!(workload, WorkloadSpec::Set(_))
+        && matches!(workload, WorkloadSpec::Set(_) | WorkloadSpec::Batch(_))
 }
 
 /// Rejects the `set` workload if its growing key count would break the plan.

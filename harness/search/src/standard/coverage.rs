@@ -68,6 +68,11 @@ impl Coverage {
         let mut left_out: Vec<&WorkloadSpec> = forms.filter_map(|forms| forms.last()).collect();
         left_out.retain(|workload| !names.iter().any(|name| name == workload.name()));
 
+        // Transfers are batches too.
+        if self.uses(Capability::Transaction) {
+            left_out.retain(|workload| !matches!(workload, WorkloadSpec::Batch(_)));
+        }
+
         // One reason for all of them keeps the screen short.
         let lacking: Vec<Capability> = left_out.iter().copied().flat_map(lacks).collect();
         let undeclared = ask_for(&lacking, &variant.description);
@@ -91,7 +96,7 @@ fn ask_for(lacking: &[Capability], description: &Description) -> String {
 
     let mut keys = Vec::new();
     for &capability in lacking {
-        let key = if has_driver { capability.to_string() } else { http_key(capability) };
+        let key = if has_driver { driver_key(capability) } else { http_key(capability) };
         let key = format!("`{key}`");
         if !keys.contains(&key) {
             keys.push(key);
@@ -102,10 +107,20 @@ fn ask_for(lacking: &[Capability], description: &Description) -> String {
     format!("{place} lacks {}", keys.join(", "))
 }
 
+/// Returns the entry in `can` that declares a capability.
+fn driver_key(capability: Capability) -> String {
+    use Capability::{Transaction, TransactionalAppend, TransactionalDelete};
+    match capability {
+        TransactionalAppend | TransactionalDelete => Transaction.to_string(),
+        other => other.to_string(),
+    }
+}
+
 /// Returns the key that declares a capability in a target without a driver.
 fn http_key(capability: Capability) -> String {
     let key = match capability {
         Capability::AtomicList => "http.list",
+        Capability::Batch => "http.transaction",
         Capability::BoundedRead => "consistency.bounded",
         Capability::FencingToken => "http.write-guarded",
         Capability::IdempotencyKey => "once",
@@ -115,6 +130,9 @@ fn http_key(capability: Capability) -> String {
         Capability::Log => "http.send",
         Capability::SessionRead => "consistency.session",
         Capability::Siblings => "http.read-siblings",
+        Capability::Transaction => "http.transaction.condition",
+        Capability::TransactionalAppend => "http.transaction.steps.append",
+        Capability::TransactionalDelete => "http.transaction.steps.delete",
         same_name => return format!("http.{same_name}"),
     };
     key.to_string()

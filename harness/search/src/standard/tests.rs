@@ -180,6 +180,7 @@ fn rich() -> Description {
     let target = include_str!("../../../../workloads/stores/builtin/target.yaml");
     let mut target = Description::parse(target).unwrap();
     target.general.check = None;
+    target.general.switches = Some(vec!["snapshot-entries".to_string()]);
     target.general.explore.guarantees.clear();
     target.admin.tasks = full().admin.tasks;
     target
@@ -196,8 +197,9 @@ fn whatever_a_target_declares_is_used_under_faults() {
 
     let survey = complete(rich());
 
-    // The audit and the set use these without needing them.
-    let implied = [Capability::LocalRead, Capability::List, Capability::AtomicList];
+    // The audit and the set use these without needing them, and a transaction is a batch too.
+    let implied =
+        [Capability::LocalRead, Capability::List, Capability::AtomicList, Capability::Batch];
     for capability in declared.into_iter().filter(|declared| !implied.contains(declared)) {
         assert!(survey.coverage.uses(capability), "{capability}");
     }

@@ -410,7 +410,10 @@ impl HttpClient {
         // Decide by the request, not the operation: a watch may first send a login, which is an
         // ordinary request.
         let response = match request.revision {
-            Some(_) => stream::receive(routed, op.wait()).await,
+            Some(_) => {
+                let is_last = |document: &Response| self.ends_watch(request, op, document);
+                stream::receive(routed, op.wait(), is_last).await
+            }
             None => exchange::send(routed).await,
         };
 

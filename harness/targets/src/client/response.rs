@@ -40,6 +40,13 @@ impl HttpClient {
         ResponseReader { client: self, request, op, response, is_absent, is_refused }.read()
     }
 
+    /// Returns whether a document reports an error or a compaction. A store may leave the stream open
+    /// after that.
+    pub(super) fn ends_watch(&self, request: &Request, op: &Op, document: &Response) -> bool {
+        let Ok(answer) = self.fields(request, op, document) else { return true };
+        answer.compacted.is_some_and(|revision| !revision.is_null())
+    }
+
     /// Returns whether a response that has no result of its own, such as a login's, is a success.
     pub(super) fn has_succeeded(&self, request: &Request, response: &Response) -> bool {
         !self.has_failed(request, response) && self.success_check(request).accepts(response)

@@ -22,11 +22,6 @@ use crate::description::request::NO_CONTENT;
 /// How much of a stream we read. A watch that lasts a whole test must leave room for other responses.
 const STREAM_MAX: usize = BODY_MAX / 4;
 
-/// Like [`receive_until`], for a stream in which no document is the last.
-pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
-    receive_until(request, wait, |_| false).await
-}
-
 /// Sends a watch request, whose response is a possibly endless stream of JSON documents. We read
 /// until the stream ends, until a document `is_last`, or for `wait` after its first document. If the
 /// stream breaks or grows too long, the documents received so far are still a valid response.
@@ -34,7 +29,7 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
 /// # Errors
 ///
 /// An unknown outcome if the stream broke before its first document.
-pub(super) async fn receive_until(
+pub(super) async fn receive(
     request: RequestBuilder,
     wait: Duration,
     is_last: impl Fn(&Response) -> bool,
@@ -176,7 +171,7 @@ mod tests {
         let tls = Tls::new(&Description::default()).unwrap();
         let connections = Connections::new(tls.into(), Duration::from_secs(60));
         let is_last = |document: &Response| !document.find("/last").is_null();
-        let response = receive_until(connections.client().get(url), wait, is_last).await;
+        let response = receive(connections.client().get(url), wait, is_last).await;
         drop(server);
         response
     }

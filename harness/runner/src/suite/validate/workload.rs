@@ -7,7 +7,7 @@ use splitbrain_history::level::Level;
 use splitbrain_history::operation::{Key, Op, OpKind};
 use splitbrain_record::Expect;
 use splitbrain_targets::client::{Omission, omissions};
-use splitbrain_targets::description::Description;
+use splitbrain_targets::description::{Description, transaction};
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_workloads::{OutOfRange, WORKLOADS, WorkloadSpec};
 
@@ -67,7 +67,16 @@ pub(super) fn check_needs(
     }
 
     let capabilities = description.capabilities();
+    let request = description.client.http.get(&OpKind::Transaction);
     for lacking in workload.needs().into_iter().filter(|need| !capabilities.contains(need)) {
+        if let Some(parts) = request.and_then(|request| transaction::lacking(request, lacking)) {
+            problems
+                .add(path.clone(), format!("the target's request for `transaction` lacks {parts}"))
+                .label(format!("the workload `{}` needs that", workload.name()))
+                .help("describe it in `http.transaction`, or choose another workload");
+            continue;
+        }
+
         let message = format!(
             "the workload `{}` needs {lacking}, which the target `{}` does not support",
             workload.name(),
