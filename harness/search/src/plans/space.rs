@@ -249,8 +249,13 @@ impl Space {
         let description = &variant.description;
         let mut chosen_keys: Vec<KeySpace> =
             chosen.iter().map(|workload| KeySpace::of(workload, description)).collect();
+
+        // A workload that prevents snapshots is the last resort.
         let wants_snapshots: bool = value(draw, "snapshots")?;
-        for extra in draw_list(draw, &json!("$if-possible"))? {
+        let mut extras: Vec<WorkloadSpec> = draw_list(draw, &json!("$if-possible"))?;
+        extras.sort_by_key(|extra| wants_snapshots && prevents_snapshots(extra, description));
+
+        for extra in extras {
             let Ok(extra) = self.workload(variant, extra) else { continue };
             let keys = KeySpace::of(&extra, description);
             let fits = |(other, other_keys): (&WorkloadSpec, &KeySpace)| {

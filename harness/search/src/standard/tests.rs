@@ -239,7 +239,8 @@ fn every_transition_is_disturbed_in_every_way() {
 
     let ways = ["", "-crash", "-partition", "-restart"].map(|way| format!("transitions{way}"));
     for (name, added) in ways.iter().zip([0, 1, 1, 2]) {
-        let test = survey.tests.iter().find(|test| test.run.name == *name).unwrap();
+        let test = survey.tests.iter().find(|test| test.run.name == *name);
+        let test = test.unwrap_or_else(|| panic!("{name}: {:?}", survey.scope.untested));
         let faults: Vec<usize> = test.run.steps.iter().map(|step| step.faults.len()).collect();
 
         // A snapshot, one task, a new member and a removal.
