@@ -202,7 +202,8 @@ bugs:
   - { symptoms: duplicate, log: applying snapshot, versions: ["3.4 to 3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/15271" }
   - { symptoms: nonmonotonic-poll, log: applying snapshot, versions: ["3.4 to 3.4.23", "3.5.0 to 3.5.16"], issue: "https://github.com/etcd-io/etcd/issues/20221" }
   - { symptoms: poll-skip, under: [task], versions: ["3.4 to 3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/18089" }
-  - { symptoms: [divergence, aborted-read, stale-read], under: [power-failure], log: found orphaned .snap.db file, versions: ["3.6.17", "3.7.5"], issue: a power failure undoes a received snapshot }
+  # Only a snapshot file that is left over after a restart is logged with this ending.
+  - { symptoms: [divergence, aborted-read, stale-read], under: [power-failure], log: '.snap.db"}', versions: ["3.6.17", "3.7.5"], issue: a power failure undoes a received snapshot }
   - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', versions: ["3.4.3 to 3.7.5"], issue: "https://github.com/etcd-io/etcd/issues/12578" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, versions: ["3.4.3 to 3.7.5"], issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, versions: ["3.4.3 to 3.7.5"], issue: *torn-db }

@@ -74,8 +74,8 @@ impl Coverage {
         }
 
         // One reason for all of them keeps the screen short.
-        let lacking: Vec<Capability> = left_out.iter().copied().flat_map(lacks).collect();
-        let undeclared = ask_for(&lacking, &variant.description);
+        let lacking = left_out.iter().map(|workload| (workload.name(), lacks(workload)));
+        let undeclared = ask_for(lacking, &variant.description);
 
         let untested = |workload: &WorkloadSpec| {
             let why = match variant.check_workload(workload) {
@@ -90,21 +90,23 @@ impl Coverage {
     }
 }
 
-/// Names the keys that would give a target the `lacking` capabilities.
-fn ask_for(lacking: &[Capability], description: &Description) -> String {
+/// Names the keys that would give a target what it is `lacking` for each workload.
+fn ask_for<'a>(
+    lacking: impl Iterator<Item = (&'a str, Vec<Capability>)>,
+    description: &Description,
+) -> String {
     let has_driver = description.client.driver.is_some();
+    let key = if has_driver { driver_key } else { http_key };
 
-    let mut keys = Vec::new();
-    for &capability in lacking {
-        let key = if has_driver { driver_key(capability) } else { http_key(capability) };
-        let key = format!("`{key}`");
-        if !keys.contains(&key) {
-            keys.push(key);
-        }
+    let mut phrases = Vec::new();
+    for (workload, needs) in lacking.filter(|(_, needs)| !needs.is_empty()) {
+        let mut keys: Vec<String> = needs.into_iter().map(key).collect();
+        keys.dedup();
+        phrases.push(format!("`{}` for {workload}", keys.join("` and `")));
     }
 
     let place = if has_driver { "the target's `can`" } else { "the target" };
-    format!("{place} lacks {}", keys.join(", "))
+    format!("{place} lacks {}", phrases.join("; "))
 }
 
 /// Returns the entry in `can` that declares a capability.

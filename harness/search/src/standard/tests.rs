@@ -227,7 +227,7 @@ fn what_a_target_lacks_is_listed_with_its_key() {
     let untested = complete(small("nodes: 3")).scope.untested;
 
     let why = |name| untested.iter().find(|test| test.name == name).unwrap().obstacle.why();
-    assert!(why("idempotent-retry").contains("`once`"));
+    assert!(why("idempotent-retry").contains("`once` for idempotent-retry"));
     assert!(why("deletes").contains("`http.delete`"));
     assert!(why("large-values").contains("`value-size`"));
     assert!(why("installing a snapshot").contains("`snapshots`"));

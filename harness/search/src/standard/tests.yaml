@@ -442,7 +442,8 @@ tests:
           - partition: { isolate: leader, scope: $peers, action: $hold, for: 3E + 1s }
           - membership: { change: abandon, node: source, for: 2E }
 
-  # A follower misses more bytes than fit into one message. Large records are also the ones that a power failure tears.
+  # A follower misses more bytes than fit into one message, and each task rewrites large records. Those are also the
+  # ones that a power failure tears.
   - name: large-values
     needs: [store, history, large-values]
     any-of: kill
@@ -450,6 +451,7 @@ tests:
     steps:
       - needs: [peers]
         faults: [kill: { node: $follower, until: { acknowledged: 35 }, at-most: 4E + 6s }]
+      - faults: [task: { name: $each-task, node: $leader, for: 6E + 8s }]
       - faults: [kill: { node: $leader, for: 1.5E }]
       - faults: [disk-torn: { node: all, when: $serving, for: 300ms, down: 50ms }]
 
