@@ -197,13 +197,11 @@ explore:
 
 # docs/bugs.md describes them.
 bugs:
-  - { symptoms: [lock-lost, two-holders], under: [pause], log: failed to revoke lease, versions: ["3.4 to 3.6.17"], issue: "https://github.com/etcd-io/etcd/issues/15247" }
+  - { symptoms: [lock-lost, two-holders], under: [pause], log: failed to revoke lease, versions: ["3.6.17"], issue: "https://github.com/etcd-io/etcd/issues/15247" }
   - { symptoms: stale-read, tests: [late-responses], versions: ["3.0 to 3.4.41", "3.5.0 to 3.5.27", "3.6.0 to 3.6.8"], issue: "https://github.com/etcd-io/etcd/issues/20418" }
-  - { symptoms: duplicate, log: applying snapshot, versions: ["3.4 to 3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/15271" }
-  - { symptoms: nonmonotonic-poll, log: applying snapshot, versions: ["3.4 to 3.4.23", "3.5.0 to 3.5.16"], issue: "https://github.com/etcd-io/etcd/issues/20221" }
-  - { symptoms: poll-skip, under: [task], versions: ["3.4 to 3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/18089" }
+  - { symptoms: duplicate, log: applying snapshot, versions: ["3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/15271" }
   # Only a snapshot file that is left over after a restart is logged with this ending.
-  - { symptoms: [divergence, aborted-read, stale-read], under: [power-failure], log: '.snap.db"}', versions: ["3.6.17", "3.7.5"], issue: a power failure undoes a received snapshot }
+  - { symptoms: [divergence, aborted-read, stale-read], under: [power-failure], log: '.snap.db"}', versions: ["3.6.17"], issue: a power failure undoes a received snapshot }
   - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', versions: ["3.4.3 to 3.7.5"], issue: "https://github.com/etcd-io/etcd/issues/12578" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, versions: ["3.4.3 to 3.7.5"], issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, versions: ["3.4.3 to 3.7.5"], issue: *torn-db }
