@@ -10,6 +10,7 @@
 
 pub mod abandoned;
 pub mod archive;
+mod changes;
 pub mod compressed;
 pub mod directory;
 mod edited;

@@ -22,11 +22,11 @@ use std::sync::mpsc;
 use std::thread;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use splitbrain_disk::is_zeros;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 
+use super::changes::Changes;
 use super::directory::RunDirectory;
 use super::logs::{self, LOGS};
 use super::nofollow::{self, Access};
@@ -48,11 +48,13 @@ pub struct Indexer {
 }
 
 impl Indexer {
-    /// Starts following the logs of `nodes`. `now` reads the run's clock.
+    /// Starts following the logs of `nodes`. `now` reads the run's clock. `on_change` is called
+    /// whenever a node's logs or assertions may have changed.
     pub fn start(
         run: &RunDirectory,
         nodes: &[NodeId],
         now: impl Fn() -> Micros + Send + 'static,
+        on_change: impl Fn() + Send + 'static,
     ) -> io::Result<Indexer> {
         nofollow::write(&run.log_index(), format!("{HEADER}\n"))?;
         let index = nofollow::open(&run.log_index(), Access::Append)?;
@@ -65,13 +67,13 @@ impl Indexer {
         });
 
         let (stopped, stop) = io::pipe()?;
-        let changes = watch_directories(run, nodes).ok();
+        let changes = Changes::watch(nodes.iter().map(|node| run.node(*node)).collect()).ok();
         let mut follower = Follower { index, logs: logs.collect(), changes, stopped };
 
         // Closing an inotify instance takes milliseconds, so we wait for the result and not for the
         // thread.
         let (sender, result) = mpsc::channel();
-        let follow = move || sender.send(follower.run(now)).ok();
+        let follow = move || sender.send(follower.run(now, on_change)).ok();
         thread::Builder::new().name("log-index".into()).spawn(follow)?;
         Ok(Indexer { stop: Some(stop), result })
     }
@@ -88,14 +90,6 @@ impl Drop for Indexer {
     }
 }
 
-fn watch_directories(run: &RunDirectory, nodes: &[NodeId]) -> nix::Result<Inotify> {
-    let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
-    for node in nodes {
-        inotify.add_watch(&run.node(*node), AddWatchFlags::IN_MODIFY)?;
-    }
-    Ok(inotify)
-}
-
 struct Log {
     /// The node and the file, as the index has them.
     name: String,
@@ -108,23 +102,27 @@ struct Log {
 struct Follower {
     index: File,
     logs: Vec<Log>,
-    /// `None` if the user has run out of inotify instances. We then look after every pause.
-    changes: Option<Inotify>,
+    /// `None` if the user has run out of inotify instances or watches. We then look after every pause.
+    changes: Option<Changes>,
     stopped: PipeReader,
 }
 
 impl Follower {
-    fn run(&mut self, now: impl Fn() -> Micros) -> io::Result<()> {
+    fn run(&mut self, now: impl Fn() -> Micros, on_change: impl Fn()) -> io::Result<()> {
+        // The others depend on `on_change`, so we carry on if the index can't be written.
+        let mut written = Ok(());
         loop {
-            self.record_growth(now())?;
+            written = written.and_then(|()| self.record_growth(now()));
+            on_change();
             if await_readable(&[self.stopped.as_fd()], PAUSE_MS.into()) {
-                return self.record_growth(now());
+                return written.and_then(|()| self.record_growth(now()));
             }
 
             if let Some(changes) = &self.changes {
                 await_readable(&[changes.as_fd(), self.stopped.as_fd()], PollTimeout::NONE);
-                // We look at all logs anyway. Events that are left over only cause another look.
-                changes.read_events().ok();
+                if changes.clear().is_err() {
+                    self.changes = None;
+                }
             }
         }
     }
@@ -253,7 +251,7 @@ mod tests {
         let suite = tempfile::tempdir().unwrap();
         let run = SuiteDirectory::at(suite.path()).run("run");
         run.create(1).unwrap();
-        let _indexer = Indexer::start(&run, &[NodeId(1)], || Micros(7)).unwrap();
+        let _indexer = Indexer::start(&run, &[NodeId(1)], || Micros(7), || {}).unwrap();
 
         let mut log = File::create(run.node(NodeId(1)).join(LOGS[0])).unwrap();
         let deadline = Instant::now() + Duration::from_secs(60);

@@ -107,10 +107,19 @@ impl Cluster {
             }
 
             for (log, offset) in logs::LOGS.iter().zip(read.0.entry(node).or_default()) {
-                let added = logs::next_chunk(&self.shared.directory.node(node).join(log), *offset);
-                *offset += added.len() as u64;
-                let added = String::from_utf8_lossy(&added);
-                is_found |= listed.iter().any(|marker| added.contains(marker));
+                let log = self.shared.directory.node(node).join(log);
+                // Stop at the current end, so that a fast writer can't keep us here.
+                let end = log.metadata().map_or(0, |file| file.len());
+                while *offset < end {
+                    let added = logs::next_chunk(&log, *offset);
+                    if added.is_empty() {
+                        break;
+                    }
+
+                    *offset += added.len() as u64;
+                    let added = String::from_utf8_lossy(&added);
+                    is_found |= listed.iter().any(|marker| added.contains(marker));
+                }
             }
         }
         is_found

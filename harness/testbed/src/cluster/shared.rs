@@ -29,8 +29,9 @@ use crate::network::relays::Relays;
 use crate::network::{ClientProxy, Proxies};
 use crate::process::handle::Processes;
 
-/// How often we read the assertion files. An assertion's timestamp can be late by this much.
-const INTERVAL: Duration = Duration::from_millis(100);
+/// The shortest time between two reads of the assertion files. An assertion's timestamp can be late
+/// by this much.
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// A run's state, apart from its clusters.
 pub struct Shared {
@@ -47,6 +48,8 @@ pub struct Shared {
     pub assertions: Arc<Assertions>,
     assertion_files: Arc<Mutex<BTreeMap<NodeId, NodeTails>>>,
     log_indexer: Mutex<Option<Indexer>>,
+    /// Signals that a node may have written to its logs or assertions.
+    files_changed: Arc<watch::Sender<()>>,
     /// The latest orders for each node's file layer.
     disk_orders: Mutex<BTreeMap<NodeId, DiskControl>>,
 }
@@ -73,20 +76,28 @@ impl Shared {
             executions: Mutex::default(),
             assertion_files: Arc::default(),
             log_indexer: Mutex::default(),
+            files_changed: Arc::default(),
             disk_orders: Mutex::default(),
         }
     }
 
     /// Starts following these processes' logs and assertions.
     pub(super) fn follow_files(&self, processes: &[NodeId]) -> anyhow::Result<()> {
-        let clock = self.events.clone();
-        let indexer = Indexer::start(&self.directory, processes, move || clock.now());
-        *self.log_indexer.lock() = Some(indexer.context("cannot create the log index")?);
-
         let tails =
             processes.iter().map(|node| (*node, NodeTails::new(self.directory.node(*node))));
         *self.assertion_files.lock() = tails.collect();
+
+        let clock = self.events.clone();
+        let changed = self.files_changed.clone();
+        let on_change = move || changed.send_replace(());
+        let indexer = Indexer::start(&self.directory, processes, move || clock.now(), on_change);
+        *self.log_indexer.lock() = Some(indexer.context("cannot create the log index")?);
         Ok(())
+    }
+
+    /// Returns a receiver that changes whenever a node may have written to its logs or assertions.
+    pub fn file_changes(&self) -> watch::Receiver<()> {
+        self.files_changed.subscribe()
     }
 
     /// Closes the network and the files, once all processes have exited. Fails if the proxies could
@@ -137,9 +148,11 @@ impl Shared {
 
     /// Reads the nodes' assertions as they are written. Stopping the cluster reads the rest.
     pub async fn watch_assertions(&self) -> Infallible {
+        let mut changes = self.file_changes();
         loop {
-            tick(INTERVAL).await;
             self.read_assertions(false).await;
+            tick(PAUSE).await;
+            changes.changed().await.expect("we hold the sender");
         }
     }
 

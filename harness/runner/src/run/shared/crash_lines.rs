@@ -21,8 +21,9 @@ use crate::run::setup::recognized_bugs;
 use crate::run::shared::context::Run;
 use crate::suite::plan::PlannedRun;
 
-/// How often we look for `crash` strings, and how long we then give the rest of the report.
-const INTERVAL: Duration = Duration::from_millis(250);
+/// How long a node gets for the rest of its report after a `crash` string. It is also the shortest
+/// time between two looks at the logs.
+const PAUSE: Duration = Duration::from_millis(250);
 
 /// Keeps the cap on the logs from dropping a line that [`record_crash_lines`] looks for.
 pub(crate) fn keep_crash_lines(plan: &PlannedRun, target: &Target) {
@@ -35,12 +36,14 @@ pub(crate) fn keep_crash_lines(plan: &PlannedRun, target: &Target) {
 /// Records each crash as soon as a node logs it.
 pub(crate) async fn watch_logs(run: &Run<'_>) -> Infallible {
     let mut read = LogPositions::default();
+    let mut changes = run.cluster.shared.file_changes();
     loop {
         let is_due = run.cluster.has_new_crash_line(&mut read);
-        sleep(INTERVAL).await;
+        sleep(PAUSE).await;
         if is_due {
             record_crash_lines(run.plan, &run.cluster, &run.events).await;
         }
+        changes.changed().await.expect("the cluster holds the sender");
     }
 }
 
