@@ -13,9 +13,11 @@
 //! Each address has its own connection, which executes one operation at a time. We follow
 //! redirects, but never retry.
 
+pub mod padding;
 #[cfg(feature = "tls")]
 pub mod tls;
 pub mod url;
+pub mod versions;
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -267,14 +269,6 @@ pub fn result(answer: Json) -> Json {
         Json::Object(named) => named.into_values().next().unwrap_or_default(),
         other => other,
     }
-}
-
-/// Formats an integer with leading zeros, so that it takes at least `size` bytes. [`integer`]
-/// parses it back.
-pub fn padded(value: i64, size: usize) -> String {
-    let digits = value.unsigned_abs().to_string();
-    let sign = if value < 0 { "-" } else { "" };
-    format!("{sign}{}{digits}", "0".repeat(size.saturating_sub(digits.len())))
 }
 
 /// Parses a decimal integer. Anything else is [`OpError::Malformed`].

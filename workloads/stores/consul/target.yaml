@@ -23,6 +23,7 @@ set:
     default: "16384"
     about: "raft_snapshot_threshold and raft_trailing_logs: the entries between snapshots, and the older ones that the log retains"
   snapshot-interval: { default: 30s, about: "raft_snapshot_interval: how often a server checks whether a snapshot is due" }
+  value-size: { about: "the number of bytes to which clients pad each value" }
   spares: { values: ["1", "2"], about: "number of spare nodes that `membership` can add" }
 survives: power-failure
 run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
@@ -59,11 +60,12 @@ restore:
 
 driver: >-
   splitbrain-consul --reads {reads} --session-checks {session-checks} --lock-delay {lock-delay} --tokens {tokens}
+  [--value-size {value-size}]
 can: [compare-and-set, delete, atomic-list, local-read, lock, fencing-token]
 conformance:
   - { set: { lock-delay: 0s }, loads: [deletes, set, fencing] }
   - { set: { reads: consistent, session-checks: none, tokens: ignored, lock-delay: 0s }, loads: [lock] }
-  - { set: { reads: stale }, loads: [compare-and-set] }
+  - { set: { reads: stale, value-size: "50000" }, loads: [compare-and-set] }
 
 tasks:
   snapshot:

@@ -54,7 +54,7 @@ start)
         find data -mindepth 1 -delete
         copy_empty_data
     fi
-    cat tables.sql grants.sql >init.sql
+    . "$DIR/tables.sh"
     if [ -e leads ]; then
         # The very first commit must not wait for a replica.
         [ -d data/splitbrain ] || echo "INSERT INTO splitbrain.promotions VALUES ();" >>init.sql

@@ -12,6 +12,7 @@ set:
     default: plain
     values: [plain, for-update]
     about: "whether transactions read with `FOR UPDATE`"
+  value-size: { about: "the number of bytes of padding that the server adds to each key's row" }
   options: { about: "extra server options, such as `--sync-binlog=0`" }
 survives: power-failure
 run: sh {folder}/operator.sh start [{options}...]
@@ -48,7 +49,7 @@ conformance:
   - { set: { transaction-reads: for-update, options: --transaction-isolation=READ-COMMITTED }, loads: [compare-and-set] }
   - { consistency: read-committed, loads: [transactions] }
 
-include: [operator.sh, dialect.sh, backup.sh, check.sh, my.cnf, tables.sql, grants.sql, lead.sql]
+include: [operator.sh, dialect.sh, backup.sh, check.sh, my.cnf, tables.sh, tables.sql, grants.sql, lead.sql]
 vars:
   DIR: "{folder}"
   FIRST_DIR: "{n1.folder}"
@@ -60,6 +61,7 @@ vars:
   PEERS: "{others.node}={others.dial}..."
   SEMI_SYNC: "{semi-sync}"
   REPLICA_DELAY: "{replica-delay}"
+  VALUE_SIZE: "{value-size}"
   BACKUP_OF: "{backup-of}"
   REPLICA_HOST: "{next.client.host}"
   REPLICA_PORT: "{next.client.port}"

@@ -28,6 +28,7 @@ set:
     about: "whether clients of the `sessions` workload use causally consistent sessions"
   election-timeout: { default: "10000", about: "electionTimeoutMillis; the driver sets the heartbeat interval to a fifth of it" }
   options: { about: "extra mongod options, such as `--journalCommitInterval=10`" }
+  value-size: { about: "the number of bytes of padding that clients add to each document" }
   spares: { values: ["1", "2"], about: "number of spare nodes that the `membership` fault can add" }
 run: sh {folder}/start.sh [{options}...]
 spare: sh {folder}/start.sh [{options}...]
@@ -63,7 +64,7 @@ remove: { driver: remove-member, body: { member: "{member.advertised}" } }
 
 driver: >-
   splitbrain-mongodb --write-concern {write-concern} --journal {journal} --read-concern {read-concern}
-  --read-preference {read-preference} --causal {causal}
+  --read-preference {read-preference} --causal {causal} [--value-size {value-size}]
 # No `atomic-list`: outside a transaction, a `find` over a range is not from one point in time.
 can: [compare-and-set, delete, list, local-read, session-read, increment, list-append, transaction]
 conformance:

@@ -10,7 +10,7 @@ prepare)
     mkdir tmp
     initialize
     copy_empty_data
-    cat tables.sql grants.sql >init.sql
+    . "$DIR/tables.sh"
     echo "CHANGE REPLICATION SOURCE TO SOURCE_USER='operator', SOURCE_PASSWORD='$PASSWORD'" \
         "FOR CHANNEL 'group_replication_recovery';" >>init.sql
     ;;

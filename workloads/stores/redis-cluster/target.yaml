@@ -11,6 +11,7 @@ set:
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync); needs `appendonly`" }
   rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
+  value-size: { about: "the number of bytes to which clients pad each value" }
   spares: { values: ["2"], about: "nodes for a fourth shard; `membership` adds its master, and then its replica" }
 survives: nothing
 when:
@@ -73,7 +74,7 @@ tasks:
       - sh {folder}/cluster.sh move r6 r7
     observe: { driver: owner, body: { key: r7 }, value: /shard }
 
-driver: splitbrain-redis --wait {wait} --cluster
+driver: splitbrain-redis --wait {wait} --cluster [--value-size {value-size}]
 redirect: driver
 can: [compare-and-set, delete, local-read, increment, list-append, log]
 conformance:

@@ -10,6 +10,7 @@ set:
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync); needs `appendonly`" }
   rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
+  value-size: { about: "the number of bytes to which clients pad each value" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "which node to back up: the initial master, or the replica n2" }
   password: { default: random, about: "the password, which may be empty; `random` is a new one for each run" }
@@ -61,11 +62,12 @@ applied: /position
 committed: /position
 promote: { command: "sh {folder}/promote.sh" }
 
-driver: splitbrain-redis --wait {wait}
-can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, log]
+driver: splitbrain-redis --wait {wait} [--value-size {value-size}]
+can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, transaction, log, lock, fencing-token]
 conformance:
   - { nodes: 1 }
-  - { nodes: 2, set: { wait: "1" }, loads: [compare-and-set] }
+  - { nodes: 2, set: { wait: "1" }, loads: [compare-and-set, fencing] }
+  - { nodes: 1, set: { value-size: "50000" }, loads: [compare-and-set, deletes, bank] }
 
 tasks:
   save:

@@ -5,7 +5,6 @@ target:
   name: redis-locks
   like: redis
   set: { appendonly: { default: "yes" } }
-  can: [lock, fencing-token, local-read]
   conformance: [{ nodes: 1, loads: [lock, fencing] }, { nodes: 2, set: { wait: "1" }, loads: [fencing] }]
 defaults: { clients: 24, rate: 200, duration: 10s, timeout: 1s }
 tests:

@@ -16,6 +16,8 @@ use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
+use splitbrain_drivers::padding::{self, padded};
+use splitbrain_drivers::versions::{Versioned, Versions};
 use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
 use tokio::net::TcpStream;
 
@@ -29,6 +31,8 @@ struct Consul {
     lock_delay: String,
     /// Whether a resource rejects writes with an old fencing token.
     checks_tokens: bool,
+    /// A version is a `ModifyIndex`.
+    versions: Versions<u64>,
 }
 
 /// An entry in the key-value store.
@@ -51,6 +55,12 @@ impl Entry {
     }
 }
 
+/// Returns a key's value and `ModifyIndex`. A conditional write takes the index 0 to mean "absent".
+fn versioned(entry: Option<Entry>) -> Result<Versioned<u64>, OpError> {
+    let value = entry.as_ref().map(Entry::number).transpose()?;
+    Ok(Versioned { value, version: entry.map_or(0, |entry| entry.modify_index) })
+}
+
 impl Store for Consul {
     type Connection = Agent;
 
@@ -68,7 +78,9 @@ impl Store for Consul {
             | Operation::ReadGuarded { resource: key, consistency, is_final } => {
                 // `get` returns a list with the key's entry, or an empty list if the key is absent.
                 let entry = agent.get(&key, self.mode(consistency, is_final)).await?.pop();
-                Ok(json!({ "value": entry.as_ref().map(Entry::number).transpose()? }))
+                let read = versioned(entry)?;
+                self.versions.record(&key, read);
+                Ok(json!({ "value": read.value }))
             }
             Operation::List { prefix, consistency, is_final } => {
                 let query = format!("recurse&{}", self.mode(consistency, is_final));
@@ -77,14 +89,19 @@ impl Store for Consul {
                 Ok(json!({ "values": values }))
             }
             Operation::Write { key, value } => {
-                acknowledged(agent.put(&key, "", value.to_string()).await?)
+                acknowledged(agent.put(&key, "", padded(value)).await?)
             }
             Operation::Delete { key } => {
                 let path = format!("kv/{key}");
                 acknowledged(agent.request(Method::DELETE, &path, String::new()).await?.parse()?)
             }
             Operation::CompareAndSet { key, expect, value } => {
-                agent.compare_and_set(&key, expect, value).await
+                let current = versioned(agent.get(&key, CONSISTENT).await?.pop())?;
+                self.versions
+                    .compare_and_set(&key, expect, current, |index| {
+                        agent.put_if(&key, index, 0, padded(value))
+                    })
+                    .await
             }
             // The entry's `flags` hold the fencing token from its last write, and we reject older
             // tokens. `replace` fails if the entry changes after this check.
@@ -210,6 +227,17 @@ impl Agent {
         self.request(Method::PUT, &format!("kv/{key}?{query}"), value).await?.parse()
     }
 
+    /// Writes a key if its `ModifyIndex` is `index`, and returns whether it was.
+    async fn put_if(
+        &mut self,
+        key: &str,
+        index: u64,
+        flags: u64,
+        value: String,
+    ) -> Result<bool, OpError> {
+        self.put(key, &format!("cas={index}&flags={flags}"), value).await
+    }
+
     /// Writes a key, unless it has changed since it was read as `old`.
     async fn replace(
         &mut self,
@@ -218,28 +246,11 @@ impl Agent {
         value: i64,
         flags: u64,
     ) -> Result<Json, OpError> {
-        let query = format!("cas={}&flags={flags}", old.map_or(0, |old| old.modify_index));
-        if !self.put(key, &query, value.to_string()).await? {
-            // The key changed, but may hold the expected value again, so we can't report a
-            // mismatch.
+        let index = old.map_or(0, |old| old.modify_index);
+        if !self.put_if(key, index, flags, value.to_string()).await? {
             return Err(OpError::Failed("conflict".to_string()));
         }
         Ok(json!({ "done": true }))
-    }
-
-    async fn compare_and_set(
-        &mut self,
-        key: &str,
-        expect: Option<i64>,
-        value: i64,
-    ) -> Result<Json, OpError> {
-        // Consul can only compare a key's modification index, so we compare the value ourselves.
-        let entry = self.get(key, CONSISTENT).await?.pop();
-        let found = entry.as_ref().map(Entry::number).transpose()?;
-        if found != expect {
-            return Ok(json!({ "done": false, "value": found }));
-        }
-        self.replace(key, entry, value, 0).await
     }
 
     async fn renew(&mut self, lock: &str, token: u64) -> Result<Json, OpError> {
@@ -292,7 +303,7 @@ impl Answer {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = padding::take_option(std::env::args().skip(1).collect());
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
 
     let mut store = Consul {
@@ -300,6 +311,7 @@ async fn main() {
         session_checks: &["serfHealth"],
         lock_delay: "15s".to_string(),
         checks_tokens: true,
+        versions: Versions::default(),
     };
     for option in args.chunks(2) {
         match option {
@@ -312,7 +324,8 @@ async fn main() {
             ["--tokens", how @ ("checked" | "ignored")] => store.checks_tokens = *how == "checked",
             _ => usage(
                 "splitbrain-consul [--reads default|consistent|stale] \
-                 [--session-checks serfHealth|none] [--lock-delay 15s] [--tokens checked|ignored]",
+                 [--session-checks serfHealth|none] [--lock-delay 15s] [--tokens checked|ignored] \
+                 [--value-size BYTES]",
             ),
         }
     }

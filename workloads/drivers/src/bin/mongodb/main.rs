@@ -14,6 +14,7 @@ use std::time::Duration;
 use bson::spec::BinarySubtype;
 use bson::{Binary, Bson, Document, Timestamp, Uuid, doc};
 use serde_json::{Value as Json, json};
+use splitbrain_drivers::padding::{self, padding};
 use splitbrain_drivers::{
     Consistency, OpError, Operation, Step, Store, Transaction, result, serve, url, usage,
 };
@@ -23,7 +24,7 @@ use tokio::time::timeout;
 
 const USAGE: &str = "splitbrain-mongodb --write-concern default|majority|NUMBER \
     --journal default|true|false --read-concern local|majority|snapshot|linearizable \
-    --read-preference primary|nearest --causal true|false";
+    --read-preference primary|nearest --causal true|false [--value-size BYTES]";
 
 const DATABASE: &str = "splitbrain";
 const PAIRS: &str = "pairs";
@@ -223,6 +224,7 @@ impl Connection {
             "find": collection,
             "filter": { "_id": id.into() },
             "sort": { "_id": 1 },
+            "projection": { "v": 1 },
             "batchSize": i32::MAX,
         };
         command.extend(options);
@@ -261,7 +263,7 @@ impl Connection {
                 Ok(json!({ "values": list.unwrap_or(json!([])) }))
             }
             Step::Write(key, value) => {
-                self.update(PAIRS, upsert(key, doc! { "$set": { "v": value } }), options).await?;
+                self.update(PAIRS, upsert(key, doc! { "$set": fields(value) }), options).await?;
                 Ok(json!({}))
             }
             Step::Append(key, value) => {
@@ -307,9 +309,9 @@ impl Connection {
         options: Document,
     ) -> Result<Json, CommandError> {
         let update = match expect {
-            Some(old) => doc! { "q": { "_id": key, "v": old }, "u": { "$set": { "v": value } } },
+            Some(old) => doc! { "q": { "_id": key, "v": old }, "u": { "$set": fields(value) } },
             None => {
-                doc! { "q": { "_id": key }, "u": { "$setOnInsert": { "v": value } }, "upsert": true }
+                doc! { "q": { "_id": key }, "u": { "$setOnInsert": fields(value) }, "upsert": true }
             }
         };
 
@@ -681,6 +683,14 @@ fn to_json(value: Option<&Bson>) -> Json {
     }
 }
 
+/// Returns the fields that a write sets. `$inc` needs `v` to be a number, so padding has its own field.
+fn fields(value: i64) -> Document {
+    match padding(value) {
+        Some(padding) => doc! { "v": value, "padding": padding },
+        None => doc! { "v": value },
+    }
+}
+
 /// Returns the documents in an array.
 fn documents(array: Option<&Bson>) -> impl Iterator<Item = &Document> {
     array.and_then(Bson::as_array).into_iter().flatten().filter_map(Bson::as_document)
@@ -718,7 +728,7 @@ async fn main() {
         return serve(library::Deployment { name }).await;
     }
 
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = padding::take_option(std::env::args().skip(1).collect());
     let mut store = MongoDb {
         write_concern: Document::new(),
         read_concern: "local".to_string(),

@@ -13,7 +13,9 @@ use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, LastRawMessageErrorKind};
 use async_nats::jetstream::{self, Context, ErrorCode};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{OpError, Operation, Store, integer, padded, serve, usage};
+use splitbrain_drivers::padding::{self, padded};
+use splitbrain_drivers::versions::{Versioned, Versions};
+use splitbrain_drivers::{OpError, Operation, Store, integer, serve, usage};
 
 const USAGE: &str = "splitbrain-nats [--reads any|leader] [--value-size BYTES]";
 
@@ -27,8 +29,8 @@ const CONFLICTS: [ErrorCode; 2] =
 struct Nats {
     /// Whether any replica may serve reads.
     direct: bool,
-    /// Values are padded to this many bytes.
-    value_size: usize,
+    /// A version is a revision.
+    versions: Versions<u64>,
 }
 
 struct Connection {
@@ -68,7 +70,7 @@ impl Store for Nats {
                     Some(bucket) => bucket,
                     None => bucket.insert(jetstream.get_key_value(BUCKET).await?),
                 };
-                execute_in_bucket(bucket, other, self.value_size).await
+                execute_in_bucket(bucket, other, &self.versions).await
             }
         }
     }
@@ -78,18 +80,19 @@ impl Store for Nats {
 async fn execute_in_bucket(
     bucket: &Bucket,
     operation: Operation,
-    value_size: usize,
+    versions: &Versions<u64>,
 ) -> Result<Json, OpError> {
     Ok(match operation {
         Operation::Read { key, is_final: true, .. } => {
             json!({ "value": read_at_leader(bucket, &key).await? })
         }
         Operation::Read { key, .. } => {
-            let (current, _) = read(bucket, &key).await?;
-            json!({ "value": current })
+            let current = read(bucket, &key).await?;
+            versions.record(&key, current);
+            json!({ "value": current.value })
         }
         Operation::Write { key, value } => {
-            bucket.put(key, padded(value, value_size).into()).await?;
+            bucket.put(key, padded(value).into()).await?;
             json!({})
         }
         Operation::Delete { key } => {
@@ -97,31 +100,19 @@ async fn execute_in_bucket(
             json!({})
         }
         Operation::CompareAndSet { key, expect, value } => {
-            compare_and_set(bucket, key, expect, padded(value, value_size)).await?
+            let current = read(bucket, &key).await?;
+            let write_if = |revision| update(bucket, &key, value, revision);
+            versions.compare_and_set(&key, expect, current, write_if).await?
         }
         other => return Err(OpError::unsupported(other)),
     })
 }
 
-/// A bucket can only compare revisions, so we read the key first and compare the value ourselves.
-async fn compare_and_set(
-    bucket: &Bucket,
-    key: String,
-    expect: Option<i64>,
-    value: String,
-) -> Result<Json, OpError> {
-    let (current, revision) = read(bucket, &key).await?;
-    if current != expect {
-        return Ok(json!({ "done": false, "value": current }));
-    }
-
-    match bucket.update(key, value.into(), revision).await {
-        Ok(_) => Ok(json!({ "done": true })),
-        Err(error) if is_conflict(&error) => {
-            // We only know that another update came first, not its value, so report an abort rather than
-            // a mismatch.
-            Err(OpError::Failed("conflict".to_string()))
-        }
+/// Writes a key if it has this revision, and returns whether it did.
+async fn update(bucket: &Bucket, key: &str, value: i64, revision: u64) -> Result<bool, OpError> {
+    match bucket.update(key, padded(value).into(), revision).await {
+        Ok(_) => Ok(true),
+        Err(error) if is_conflict(&error) => Ok(false),
         Err(error) => Err(error.into()),
     }
 }
@@ -186,12 +177,15 @@ impl Nats {
 }
 
 /// Returns a key's value and revision. The revision is 0 if the key never existed.
-async fn read(bucket: &Bucket, key: &str) -> Result<(Option<i64>, u64), OpError> {
-    let Some(entry) = bucket.entry(key).await? else { return Ok((None, 0)) };
-    match entry.operation {
-        Change::Put => Ok((Some(integer(&entry.value)?), entry.revision)),
-        Change::Delete | Change::Purge => Ok((None, entry.revision)),
-    }
+async fn read(bucket: &Bucket, key: &str) -> Result<Versioned<u64>, OpError> {
+    let Some(entry) = bucket.entry(key).await? else {
+        return Ok(Versioned { value: None, version: 0 });
+    };
+    let value = match entry.operation {
+        Change::Put => Some(integer(&entry.value)?),
+        Change::Delete | Change::Purge => None,
+    };
+    Ok(Versioned { value, version: entry.revision })
 }
 
 /// Reads a key at the leader, even if the bucket allows reads at any replica.
@@ -210,16 +204,13 @@ async fn read_at_leader(bucket: &Bucket, key: &str) -> Result<Option<i64>, OpErr
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = padding::take_option(std::env::args().skip(1).collect());
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
 
-    let mut store = Nats { direct: true, value_size: 0 };
+    let mut store = Nats { direct: true, versions: Versions::default() };
     for option in args.chunks(2) {
         match option {
             ["--reads", reads @ ("any" | "leader")] => store.direct = *reads == "any",
-            ["--value-size", bytes] => {
-                store.value_size = bytes.parse().unwrap_or_else(|_| usage(USAGE))
-            }
             _ => usage(USAGE),
         }
     }

@@ -17,6 +17,7 @@ mod transactions;
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, FromRedisValue, RedisError, ToRedisArgs, Value, cmd, from_redis_value_ref};
 use serde_json::{Value as Json, json};
+use splitbrain_drivers::padding::{self, padded};
 use splitbrain_drivers::{
     Consistency, OpError, Operation, Step, Store, Transaction, serve, url, usage,
 };
@@ -87,7 +88,7 @@ impl Store for Redis {
                 json!({ "values": values })
             }
             Operation::Write { key, value } => {
-                let () = self.change(redis, "SET", &key, value).await?;
+                let () = self.change(redis, "SET", &key, padded(value)).await?;
                 json!({})
             }
             Operation::Delete { key } => {
@@ -167,9 +168,9 @@ impl Redis {
             return Ok(json!({ "done": false, "value": answer["results"][0] }));
         }
 
-        let expect = expect.map(|value| value.to_string()).unwrap_or_default();
+        let expect = expect.map(padded).unwrap_or_default();
         let (done, held): (bool, Option<i64>) =
-            self.run_script(redis, COMPARE_AND_SET, &[&key], (expect, value)).await?;
+            self.run_script(redis, COMPARE_AND_SET, &[&key], (expect, padded(value))).await?;
         Ok(json!({ "done": done, "value": held }))
     }
 
@@ -307,12 +308,12 @@ fn classify(error: RedisError) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let mut args = url::arguments();
+    let mut args = padding::take_option(url::arguments());
     let shards = args.pop_if(|last| last == "--cluster").map(|_| cluster::Shards::default());
     let wait = match &args[..] {
         [] => 0,
         [option, count] if option == "--wait" => count.parse().expect("--wait needs a number"),
-        _ => usage("splitbrain-redis [--wait REPLICAS] [--cluster]"),
+        _ => usage("splitbrain-redis [--wait REPLICAS] [--cluster] [--value-size BYTES]"),
     };
     serve(Redis { name: url::name(), wait, shards }).await;
 }

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, FromRedisValue, RedisError, Value, cmd, from_redis_value_ref, pipe};
 use serde_json::{Value as Json, json};
+use splitbrain_drivers::padding::padded;
 use splitbrain_drivers::{OpError, Step, Transaction};
 
 use super::Redis;
@@ -82,7 +83,7 @@ impl Redis {
             Step::Read(key) => Cmd::get(self.key(key)),
             Step::ReadList(key) => Cmd::lrange(self.key(key), 0, -1),
             Step::Delete(key) => Cmd::del(write(key)),
-            Step::Write(key, value) => Cmd::set(write(key), value),
+            Step::Write(key, value) => Cmd::set(write(key), padded(*value)),
             Step::Increment(key, by) => Cmd::incr(write(key), by),
             Step::Append(key, value) => Cmd::rpush(write(key), value),
         }

@@ -20,7 +20,9 @@ use std::time::Duration;
 
 use election::Election;
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, padded, serve, usage};
+use splitbrain_drivers::padding::{self, padded};
+use splitbrain_drivers::versions::{Versioned, Versions};
+use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, SessionInfo};
@@ -39,8 +41,8 @@ struct ZooKeeper {
     checks_tokens: bool,
     /// How clients wait for a lock, or `None` if they don't wait.
     election: Option<Election>,
-    /// Values are padded to this many bytes.
-    value_size: usize,
+    /// An absent znode has the version `None`.
+    versions: Versions<Option<i32>>,
 }
 
 struct Connection {
@@ -70,14 +72,18 @@ impl Store for ZooKeeper {
             | Operation::ReadGuarded { resource: key, consistency, .. } => {
                 let syncs_first = syncs_reads && consistency == Consistency::Linearizable;
                 let current = read(session, &path(&key), syncs_first).await?;
-                json!({ "value": current.map(|(value, _)| value) })
+                self.versions.record(&key, current);
+                json!({ "value": current.value })
             }
             Operation::Write { key, value } => {
-                write(session, &path(&key), padded(value, self.value_size)).await?;
+                write(session, &path(&key), padded(value)).await?;
                 json!({})
             }
             Operation::CompareAndSet { key, expect, value } => {
-                self.compare_and_set(session, &path(&key), expect, value).await?
+                let path = path(&key);
+                let current = read(session, &path, self.sync).await?;
+                let write_if = |version| replace(session, &path, version, padded(value));
+                self.versions.compare_and_set(&key, expect, current, write_if).await?
             }
             Operation::Acquire { lock, holder, ttl_ms } => {
                 let ttl = Duration::from_millis(ttl_ms);
@@ -107,33 +113,6 @@ impl Store for ZooKeeper {
 }
 
 impl ZooKeeper {
-    /// ZooKeeper can only compare versions, so we read the key first and compare the value
-    /// ourselves.
-    async fn compare_and_set(
-        &self,
-        session: &Client,
-        path: &str,
-        expect: Option<i64>,
-        value: i64,
-    ) -> Result<Json, OpError> {
-        let current = read(session, path, self.sync).await?;
-        let found = current.map(|(found, _)| found);
-        if found != expect {
-            return Ok(json!({ "done": false, "value": found }));
-        }
-
-        let data = padded(value, self.value_size);
-        let is_written = match current {
-            Some((_, version)) => set(session, path, &data, Some(version)).await?,
-            None => create(session, path, &data).await?,
-        };
-        if !is_written {
-            // The key changed after our read, and we don't know its new value.
-            return Err(OpError::Failed("conflict".to_string()));
-        }
-        Ok(json!({ "done": true }))
-    }
-
     /// Writes to a resource guarded by a fencing token. The resource's znode holds the last write
     /// as `TOKEN/VALUE`. If we check tokens and that write had a higher one, this writes nothing
     /// and returns `false`.
@@ -303,16 +282,16 @@ fn path(key: &str) -> String {
 }
 
 /// Returns a key's value, without any token prefix, and its version.
-async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i32)>, OpError> {
+async fn read(session: &Client, path: &str, sync: bool) -> Result<Versioned<Option<i32>>, OpError> {
     if sync {
         session.sync("/").await?;
     }
     match session.get_data(path).await {
         Ok((data, stat)) => {
             let value = data.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-            Ok(Some((integer(value)?, stat.version)))
+            Ok(Versioned { value: Some(integer(value)?), version: Some(stat.version) })
         }
-        Err(Error::NoNode) => Ok(None),
+        Err(Error::NoNode) => Ok(Versioned { value: None, version: None }),
         Err(error) => Err(error.into()),
     }
 }
@@ -324,6 +303,19 @@ async fn write(session: &Client, path: &str, data: String) -> Result<(), OpError
         set(session, path, &data, None).await?;
     }
     Ok(())
+}
+
+/// Writes a key if it has this version, or is absent for `None`. Returns whether it did.
+async fn replace(
+    session: &Client,
+    path: &str,
+    version: Option<i32>,
+    data: String,
+) -> Result<bool, OpError> {
+    match version {
+        Some(_) => set(session, path, &data, version).await,
+        None => create(session, path, &data).await,
+    }
 }
 
 /// Replaces a key's value. Returns `false` if the key is absent or has a different version.
@@ -368,10 +360,15 @@ async fn status(node: &str) -> Result<Json, OpError> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = padding::take_option(std::env::args().skip(1).collect());
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
 
-    let mut store = ZooKeeper { sync: true, checks_tokens: true, election: None, value_size: 0 };
+    let mut store = ZooKeeper {
+        sync: true,
+        checks_tokens: true,
+        election: None,
+        versions: Versions::default(),
+    };
     for option in args.chunks(2) {
         match option {
             ["--reads", reads @ ("sync" | "plain")] => store.sync = *reads == "sync",
@@ -380,9 +377,6 @@ async fn main() {
             }
             ["--election", "recheck"] => store.election = Some(Election::Recheck),
             ["--election", "assume"] => store.election = Some(Election::Assume),
-            ["--value-size", bytes] => {
-                store.value_size = bytes.parse().unwrap_or_else(|_| usage(USAGE))
-            }
             _ => usage(USAGE),
         }
     }
