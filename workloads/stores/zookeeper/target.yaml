@@ -48,21 +48,25 @@ committed: /last
 invariants: []
 
 driver: splitbrain-zookeeper --reads {reads} [--value-size {value-size}]
-can: [compare-and-set, local-read]
+can: [compare-and-set, local-read, lock, fencing-token]
 conformance:
-  - { set: { reads: sync }, loads: [compare-and-set] }
+  - { set: { reads: sync, value-size: "50000" }, loads: [compare-and-set] }
+  - { loads: [lock, fencing] }
   - { consistency: sequential, loads: [register] }
 
 explore:
   set: { reads: sync }
   guarantees:
     # `sync` is no quorum operation, so a deposed leader can still answer with old data ("ZooKeeper Internals").
-    - consistency: serializable
+    - { name: keys, consistency: serializable, workloads: [register, set] }
+    # Each step of a lock ends with a write, which needs a quorum.
+    - { name: locks, workloads: [lock] }
 
 # Seen in 3.9.6; docs/bugs.md describes them.
 bugs:
   - { symptoms: no-crash, log: persistence.FileHeader.deserialize, versions: ["3.9"], issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2332" }
   - { symptoms: no-crash, log: is older than the last zxid, versions: ["3.9"], issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2354" }
+  - { symptoms: no-crash, under: [disk-torn], log: CRC check failed, versions: ["3.9"], issue: "https://issues.apache.org/jira/browse/ZOOKEEPER-2561" }
   - { symptoms: no-crash, log: Found null in currentEpoch.tmp, versions: ["3.9"], issue: a kill leaves currentEpoch.tmp empty }
   - { symptoms: no-crash, under: [disk-torn], log: invalid magic number, versions: ["3.9"], issue: &header a new log file can lack its header }
   - { symptoms: no-crash, under: [disk-error, power-failure], log: invalid magic number, versions: ["3.9"], issue: *header }

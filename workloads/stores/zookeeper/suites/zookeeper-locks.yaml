@@ -8,7 +8,6 @@ target:
     reads: { default: sync }
     tokens: { default: checked, values: [checked, ignored], about: whether a resource refuses older fencing tokens }
   driver: splitbrain-zookeeper --reads {reads} --tokens {tokens}
-  can: [lock, fencing-token, local-read]
   conformance: [{ loads: [lock, fencing] }, { set: { tokens: ignored, reads: plain }, loads: [fencing] }]
 defaults: { clients: 12, rate: 40, duration: 22s, timeout: 3s }
 tests:
