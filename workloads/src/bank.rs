@@ -82,6 +82,7 @@ impl Workload for BankSpec {
             outdated: balances.clone(),
             balances,
             transfers: 0,
+            opening: Opening::Race,
         })
     }
 
@@ -125,6 +126,16 @@ struct BankGenerator {
     /// Each account's balance before that.
     outdated: Vec<Option<Value>>,
     transfers: u64,
+    opening: Opening,
+}
+
+/// Who may try to open the accounts. Attempts conflict on every account, so on a slow store they can
+/// abort each other indefinitely. Clients therefore take turns after the first failure.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Opening {
+    Race,
+    Vacant,
+    Taken(ClientId),
 }
 
 impl BankGenerator {
@@ -171,14 +182,30 @@ impl BankGenerator {
 }
 
 impl Generator for BankGenerator {
-    fn next(&mut self, _client: ClientId) -> Option<Op> {
+    fn next(&mut self, client: ClientId) -> Option<Op> {
         if self.random.random_range(0..100) < self.spec.reads {
             return Some(self.spec.read_all());
         }
-        Some(self.transfer().unwrap_or_else(|| self.open()))
+        if let Some(transfer) = self.transfer() {
+            return Some(transfer);
+        }
+
+        match self.opening {
+            Opening::Race => {}
+            Opening::Taken(other) if other != client => return Some(self.spec.read_all()),
+            Opening::Vacant | Opening::Taken(_) => self.opening = Opening::Taken(client),
+        }
+        Some(self.open())
     }
 
-    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+    fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
+        let ends_race = self.opening == Opening::Race
+            && !matches!(outcome, Outcome::Ok(_))
+            && *op == self.open();
+        if ends_race || self.opening == Opening::Taken(client) {
+            self.opening = Opening::Vacant;
+        }
+
         let Op::Transaction(transaction) = op else { return };
         let Outcome::Ok(Reply::Transacted { succeeded, results }) = outcome else { return };
 
@@ -237,6 +264,22 @@ mod tests {
         assert!(transfers > 200, "{transfers}");
         assert!(unmet.iter().all(|count| *count > 10), "{unmet:?}");
         assert_eq!(store.values().map(|value| value.0).sum::<i64>(), 800);
+    }
+
+    #[test]
+    fn after_a_failed_opening_one_client_at_a_time_opens_the_accounts() {
+        let mut generator = BankSpec { reads: 0, ..Default::default() }.generator(Seed(2));
+        let failed = Outcome::Fail(splitbrain_history::operation::Reason::new("conflict"));
+        let open = generator.next(ClientId(0)).unwrap();
+        assert_eq!(generator.next(ClientId(1)).unwrap(), open);
+
+        generator.completed(ClientId(0), &open, &failed);
+        assert_eq!(generator.next(ClientId(2)).unwrap(), open);
+        generator.completed(ClientId(1), &open, &failed);
+        assert!(generator.next(ClientId(1)).unwrap().is_read());
+
+        generator.completed(ClientId(2), &open, &failed);
+        assert_eq!(generator.next(ClientId(0)).unwrap(), open);
     }
 
     #[test]
