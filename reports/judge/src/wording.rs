@@ -36,7 +36,9 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         AnomalyKind::IncompatibleOrder => ("incompatible order", "incompatible orders"),
         AnomalyKind::WrongTotal => ("wrong total", "wrong totals"),
         AnomalyKind::Overdraft => ("overdraft", "overdrafts"),
-        AnomalyKind::TornBatch => ("torn batch", "torn batches"),
+        AnomalyKind::TornBatch => {
+            ("torn batch (only partly visible)", "torn batches (only partly visible)")
+        }
         AnomalyKind::ReadYourWrites => ("own write not seen", "own writes not seen"),
         AnomalyKind::MonotonicReads => ("non-monotonic read", "non-monotonic reads"),
         AnomalyKind::MonotonicWrites => ("write seen out of order", "writes seen out of order"),

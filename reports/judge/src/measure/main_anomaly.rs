@@ -46,8 +46,10 @@ pub(crate) fn is_part_of_resurrection(anomaly: &Anomaly, judgement: &Judgement) 
 pub fn rank(kind: AnomalyKind) -> u8 {
     match kind {
         AnomalyKind::LostWrite => 0,
-        AnomalyKind::SpuriousMismatch | AnomalyKind::OutOfOrder | AnomalyKind::NonLinearizable => 2,
-        _ => 1,
+        // The cycles that a torn batch causes say the same in Adya's terms.
+        AnomalyKind::TornBatch => 1,
+        AnomalyKind::SpuriousMismatch | AnomalyKind::OutOfOrder | AnomalyKind::NonLinearizable => 3,
+        _ => 2,
     }
 }
 
@@ -75,6 +77,19 @@ mod tests {
     use splitbrain_record::testing::{judgement, lost_write};
 
     use super::*;
+
+    #[test]
+    fn a_torn_batch_comes_before_the_cycle_that_it_causes() {
+        let found = |checker, kind| {
+            judgement(checker, Verdict::Fail, "", &[Anomaly { kind, ..lost_write(1, "x") }])
+        };
+        let judgements = [
+            found("transactions", AnomalyKind::GSingleRealTime),
+            found("atomicity", AnomalyKind::TornBatch),
+        ];
+
+        assert_eq!(main_anomaly(&judgements, None).unwrap().anomaly.kind, AnomalyKind::TornBatch);
+    }
 
     #[test]
     fn the_expected_kind_comes_first_and_then_a_lost_write() {
