@@ -57,6 +57,9 @@ pub struct RunSetup {
     /// The subdirectories that hold each additional workload's history and events.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alongside: Vec<String>,
+    /// Whether this is such an additional workload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_alongside: bool,
     /// The number of clients.
     pub clients: u16,
     /// Arrivals per second over all clients; `None` for a closed loop.

@@ -73,6 +73,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         invariants: Vec::new(),
         workload: plan.workload.clone(),
         alongside: plan.alongside.iter().map(subdirectory).collect(),
+        is_alongside: false,
         clients: first_workload.clients,
         rate: first_workload.rate.per_second(),
         by_hand: false,

@@ -107,9 +107,8 @@ fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
         }
     }
 
-    // The move may be aimed at another workload's keys, so any moved key will do for the first
-    // workload. Each additional workload must still meet the full rule.
-    if !run.setup.alongside.is_empty() {
+    // A task need not move the keys of every workload, and we only see this one's writes.
+    if run.setup.is_alongside || !run.setup.alongside.is_empty() {
         return moved.is_empty();
     }
 

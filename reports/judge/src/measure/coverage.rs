@@ -52,9 +52,13 @@ impl Coverage {
     }
 }
 
+/// How soon after a task a request must reach its node.
+const AFTER_TASK: Micros = Micros(2_000_000);
+
 /// Counts the operations in flight at each victim between the fault's start and the request to heal
 /// it, regardless of outcome. If the fault stops or starts processes, this includes the shutdown
-/// and the restart.
+/// and the restart. A task may end between two requests, but its change lasts, so the requests in the
+/// [`AFTER_TASK`] period meet it too.
 ///
 /// If a victim has no clients, such as a lock service, we count all operations, since every node
 /// uses it. The result is empty if the fault never took effect.
@@ -62,6 +66,8 @@ pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<Nod
     let Some(in_force) = fault.in_force else { return BTreeMap::new() };
     let (from, to) = if fault.may_restart {
         (fault.requested.unwrap_or(in_force), fault.healed)
+    } else if fault.is_task() {
+        (in_force, fault.healed.map(|healed| healed + AFTER_TASK))
     } else {
         (in_force, fault.heal_requested.or(fault.healed))
     };
@@ -103,6 +109,15 @@ mod tests {
         builder.write_unknown(0, 1, "r0", 3, 4_000, 5_000, "timeout");
         builder.final_read(0, 3, "r0", Some(1), 9_000, 9_100);
         builder.history()
+    }
+
+    #[test]
+    fn a_request_soon_after_a_task_meets_its_change() {
+        let reached = |fault: &FaultRecord| operations_during(&history(), fault)[&NodeId(2)];
+        let pause = fault(1, "pause", &[2], 100, 200);
+        let task = fault(1, "task", &[2], 100, 200);
+
+        assert_eq!((reached(&pause), reached(&task)), (0, 1));
     }
 
     #[test]

@@ -164,6 +164,19 @@ fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
 }
 
 #[test]
+fn a_task_may_move_only_the_keys_of_another_workload() {
+    let task = (r#""kind":"kill""#, r#""kind":"task","on_data":"moved""#);
+    let alongside = (r#""has_backup""#, r#""is_alongside":true,"has_backup""#);
+    let moved = r#"{"owner":{"key":"other","group":"g1","moved_after":0}}"#;
+    let took_effect =
+        |edits: &[Edit], added: &[&str]| judge_case("pass", edits, added).faults[0].took_effect();
+
+    assert!(took_effect(&[task, alongside], &[moved]));
+    assert!(!took_effect(&[task, alongside], &[]));
+    assert!(!took_effect(&[task], &[moved]));
+}
+
+#[test]
 fn a_fault_without_effect_does_not_hide_other_doubts_about_a_trial() {
     let without_effect = r#"{"fault-ended":{"id":2,"kind":"pause","form":"","on_links":"cut","description":"n3","victims":[],"leaders":[],"links":[],"planned":4000000,"effect":{"skipped":"the load had ended"}}}"#;
     let as_trial = |added: &[&str]| {

@@ -132,7 +132,8 @@ fn record_setups(
 ) -> anyhow::Result<()> {
     for plan in further_plans {
         let directory = recording.directory.inner(&setup::subdirectory(&plan.workload));
-        let further_setup = setup(plan, target, first_setup.target.clone());
+        let further_setup =
+            RunSetup { is_alongside: true, ..setup(plan, target, first_setup.target.clone()) };
         recording.add_workload(&directory, &empty_history(plan, target), further_setup, clock)?;
     }
 
