@@ -503,10 +503,6 @@ parts:
       weight: 8
       is: [lasting, contended]
       choose: { workload: [null], if-possible: [[$without-leases], [$registers, $with-leases, $without-leases]], clients: [24] }
-    # Half of the clients wait in watches that outlast the faults.
-    - name: long-watch
-      weight: 4
-      choose: { workload: [{ watch: { watchers: 12, wait-ms: 6000 } }], clients: [24] }
     - name: set
       weight: 2
       is: [lasting]

@@ -116,7 +116,7 @@ parts:
     - name: diverged-log
       weight: 3
       needs: [failover-by-cut]
-      only: { workload: [long-watch, append, set], size: [3-nodes] }
+      only: { workload: [watch, append, set], size: [3-nodes] }
       choose: { clients: [48], timeout: [1E], snapshots: [false], duration: [10E + 8s] }
       faults:
         - delay: { node: source, by: $latency, trigger: { event: fault-active, match: partition }, for: 4E }
