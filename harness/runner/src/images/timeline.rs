@@ -69,9 +69,10 @@ impl Timeline {
         acknowledgements.sort_unstable();
 
         let behind = description.launch.snapshots.as_ref().map(|snapshots| snapshots.behind());
+        let members: Vec<NodeId> = NodeId::first(plan.target.nodes).collect();
         Ok(Timeline {
             zero,
-            transitions: transitions::find(events, &acknowledgements, behind),
+            transitions: transitions::find(events, &members, &acknowledgements, behind),
             period: period(plan, description, events, history).context("the load never ended")?,
             load_began: time_of(events, Phase::Load).context("the load never began")?,
             acknowledgements,

@@ -1,7 +1,7 @@
 //! Finds the *transitions* in a recorded run: the rare changes of a node's state, whose code has had
 //! the least testing. They are a task, a change of members, and a snapshot's installation.
 //!
-//! Each is a fault's work on its victim, and lasts until the victim has caught up. For example, if n2
+//! Each is a fault's work on a node, and lasts until that node has caught up. For example, if n2
 //! is down while the others acknowledge 300 writes, it installs a snapshot between its restart at
 //! 4 s and the moment at 4.6 s when it has applied them all.
 
@@ -25,10 +25,11 @@ pub(super) struct Transition {
     pub kind: u64,
 }
 
-/// Lists a run's transitions. A node needs a snapshot once it has missed `behind` of the
-/// `acknowledgements`.
+/// Lists the transitions in a run that began with these `members`. A node needs a snapshot once it has
+/// missed `behind` of the `acknowledgements`.
 pub(super) fn find(
     events: &[EventRecord],
+    members: &[NodeId],
     acknowledgements: &[Micros],
     behind: Option<u32>,
 ) -> Vec<Transition> {
@@ -37,7 +38,9 @@ pub(super) fn find(
         let Event::FaultEnded(fault) = &record.event else { continue };
         let Some((start, kind)) = start_and_kind(fault, acknowledgements, behind) else { continue };
 
-        for &node in &fault.victims {
+        // Every member stores the list of members, whichever node joins or leaves.
+        let nodes = if fault.kind == FaultKind::Membership { members } else { &fault.victims };
+        for &node in nodes {
             let end = end(events, fault, node).unwrap_or(record.us);
             transitions.push(Transition { node, period: start..end, kind });
         }
@@ -77,8 +80,10 @@ mod tests {
 
     /// Returns the periods of the transitions around a fault that lasts from 10 to 20 µs.
     fn periods(kind: FaultKind, writes: usize, caught_up: Option<u64>) -> Vec<Range<Micros>> {
+        // A member that leaves has no recording of its own.
+        let victim = if kind == FaultKind::Membership { NodeId(4) } else { NODE };
         let fault = FaultRecord {
-            victims: vec![NODE],
+            victims: vec![victim],
             may_restart: kind == FaultKind::Kill,
             requested: Some(Micros(9)),
             in_force: Some(Micros(10)),
@@ -90,7 +95,7 @@ mod tests {
         let mut events = Vec::from_iter(caught_up.map(|us| EventRecord { us: Micros(us), event }));
         events.push(EventRecord { us: Micros(99), event: Event::FaultEnded(Box::new(fault)) });
 
-        let transitions = find(&events, &vec![Micros(15); writes], Some(3));
+        let transitions = find(&events, &[NODE], &vec![Micros(15); writes], Some(3));
         transitions.into_iter().map(|transition| transition.period).collect()
     }
 

@@ -28,6 +28,7 @@ use crate::campaign::Proposal;
 use crate::campaign::log::Log;
 use crate::plans::calibration::{Calibration, Failover};
 use crate::plans::catalog::{CRASH_IMAGES, Dimension, Part, size_name};
+use crate::plans::chores::allows_visit;
 use crate::plans::space::Space;
 
 /// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
@@ -233,6 +234,8 @@ impl Planner {
 
         let mut shape = self.selected_part(CRASH_IMAGES)?.clone();
         let mut choices = vec![("large-values", json!(index == 1)), ("outages", json!(!is_brief))];
+        let nodes = if single_node.is_some() && earlier == 0 { 1 } else { variant.sizes[0] };
+        choices.push(("spare", json!(allows_visit(variant, nodes))));
         if variant.base.target.runs_commands() {
             choices.extend([("duration", json!(variant.base.duration)), ("stop", json!("at-end"))]);
         }

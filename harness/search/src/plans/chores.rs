@@ -6,14 +6,19 @@
 //! task on n2, restart it, and make it the leader.
 //!
 //! A *tour* takes a cluster through all of these events in random order, so that its recording contains
-//! shutdowns, recoveries, elections, snapshot transfers and maintenance.
+//! shutdowns, recoveries, elections, snapshot transfers and maintenance. It may end with a new member's
+//! arrival and departure.
 
 use rand::seq::SliceRandom as _;
 use serde_json::{Value as Json, json};
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
 use splitbrain_targets::description::Description;
 
+use super::calibration::Calibration;
+use super::catalog::{Need, check_need};
 use super::template::literal;
+use crate::subject::Variant;
 
 /// The fewest writes that a node misses in an outage.
 const MISSED_MIN: u32 = 50;
@@ -36,6 +41,8 @@ pub(super) enum Chore<'a> {
         writes: u32,
         others_restart: bool,
     },
+    /// A spare node joins the cluster, and is removed again.
+    Visit(NodeId),
     /// The victim becomes the leader. This needs three nodes and automatic failover, and must come last.
     Lead,
 }
@@ -80,6 +87,18 @@ pub(super) fn tour<'a>(
     chores
 }
 
+/// Returns whether a tour of this many nodes can end with a [`Chore::Visit`].
+///
+/// The visitor stays down in a crash image, so the other nodes must be a majority, and must have a
+/// copy of everything.
+pub(crate) fn allows_visit(variant: &Variant, nodes: u16) -> bool {
+    let needs = [Need::History, Need::KnownLeader, Need::Spare, Need::Members];
+    nodes > 2
+        && needs.into_iter().all(|need| check_need(need, variant, Calibration::ASSUMED).is_ok())
+        && !variant.description.is_sharded()
+        && !variant.guarantee.skip.contains_key("membership")
+}
+
 /// Returns a chore for each of the target's tasks.
 pub(super) fn tasks<'a>(description: &'a Description, node: &'a str) -> Vec<Chore<'a>> {
     description.admin.tasks.keys().map(|name| Chore::Task { name, node }).collect()
@@ -117,6 +136,14 @@ impl Chore<'_> {
                 { "kill": {
                     "node": "majority", "label": "others", "for": "50ms",
                     "when": { "acknowledged": writes }, "at-most": patience(*writes),
+                } },
+            ]),
+
+            Chore::Visit(node) => json!([
+                { "membership": { "change": "add", "label": "add", "...": start, "for": "6E + 20s" } },
+                { "membership": {
+                    "change": "remove", "node": node, "for": "6E + 20s",
+                    "trigger": { "event": "fault-healed", "label": "add" },
                 } },
             ]),
 

@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
 use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, Feature, Selector};
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::CommandKind;
 use splitbrain_record::FaultKind;
@@ -96,7 +97,10 @@ impl<'a> FaultContext<'a> {
             let is_brief = !value::<bool>(draw, "outages")?;
             // The user's writer may run only once. Its recoveries are recorded on crash images instead.
             if !self.variant.base.target.runs_commands() {
-                let tour = chores::tour(description, self.nodes, is_brief, draw.rng);
+                let mut tour = chores::tour(description, self.nodes, is_brief, draw.rng);
+                if value(draw, "spare")? {
+                    tour.push(Chore::Visit(NodeId(self.nodes + 1)));
+                }
                 let start = json!({ "at": "2s" });
                 self.add_chores(&mut drawn, &tour, start, "1E + 500ms..1500ms", draw)?;
             }

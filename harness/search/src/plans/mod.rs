@@ -10,7 +10,7 @@
 
 pub(crate) mod calibration;
 pub(crate) mod catalog;
-mod chores;
+pub(crate) mod chores;
 mod faults;
 pub(crate) mod random;
 pub(crate) mod space;

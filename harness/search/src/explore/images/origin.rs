@@ -127,7 +127,13 @@ fn missing_snapshot(run: &FinishedRun, space: &Space, variant: &Variant) -> Opti
         .faults
         .iter()
         .any(|fault| fault.kind == FaultKind::Kill && fault.end_wait.is_some());
-    let is_meant_to = has_outage && run.plan.target == space.subject.with_snapshots(variant);
+
+    // A recording may have a spare node as well.
+    let wanted = space.subject.with_snapshots(variant);
+    let settings = &run.plan.target.settings;
+    let is_meant_to = has_outage
+        && run.plan.target.nodes == wanted.nodes
+        && wanted.settings.iter().all(|(name, value)| settings.get(name) == Some(value));
 
     let has_transfer = NodeId::first(run.plan.target.nodes).any(|node| run.has_logged(node, text));
     (is_meant_to && !has_transfer)
