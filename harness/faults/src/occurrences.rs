@@ -7,7 +7,7 @@
 //! waits for the fault. We only notice a role change at the next status poll, and a log line or a byte within
 //! [`POLL_INTERVAL`].
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,6 +19,7 @@ use splitbrain_record::{
     units,
 };
 use splitbrain_results::logs;
+use splitbrain_targets::Membership;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::Subscription;
 use splitbrain_testbed::network::HeldReply;
@@ -181,6 +182,11 @@ enum Observer {
     Logs(BTreeMap<NodeId, LogPosition>),
     Bytes(BTreeMap<NodeId, u64>),
     Faults(FaultObserver),
+    Voters {
+        events: Subscription,
+        since: Micros,
+        known: Vec<NodeId>,
+    },
     Writes(mpsc::UnboundedReceiver<HeldClient>),
     Calls(mpsc::UnboundedReceiver<HeldCall>),
     Replies(mpsc::UnboundedReceiver<HeldReply>),
@@ -211,6 +217,11 @@ impl Observer {
                 events: injector.events.subscribe(),
                 victims: BTreeMap::new(),
             }),
+            EventKind::BecameVoter => Observer::Voters {
+                since: injector.clock.now(),
+                events: injector.events.subscribe(),
+                known: injector.status.borrow().nodes().collect(),
+            },
             EventKind::AcknowledgedWrite => Observer::Writes(injector.acknowledgements.hold()),
             EventKind::Request => Observer::Replies(injector.requests.hold_reply(
                 injector.testbed.links(),
@@ -232,7 +243,12 @@ impl Observer {
 
 /// Returns how many bytes each node has received from the other nodes so far.
 fn bytes_received(injector: &Injector) -> BTreeMap<NodeId, u64> {
-    let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
+    // The status only covers members, and a node that joins gets its data before it is one.
+    let testbed = &injector.testbed;
+    let mut nodes: BTreeSet<NodeId> = injector.status.borrow().nodes().collect();
+    let linked = testbed.layout().link_ends.iter();
+    nodes.extend(linked.filter(|node| testbed.membership(**node) == Membership::Joining));
+
     let received_by = |node: NodeId| -> u64 {
         let inbound =
             nodes.iter().filter(|peer| **peer != node).map(|peer| Link::peers(*peer, node));
@@ -308,8 +324,7 @@ impl FaultObserver {
         // them.
         let Some(planned) = faults.get(&fault) else { return Some(Vec::new()) };
         let awaits_label = awaited.label.is_some();
-        let is_visible = planned.step.is_none() || planned.step == own_step;
-        if awaits_label && !(is_visible && awaited.label == planned.label) {
+        if awaited.label.as_ref().is_some_and(|label| !planned.has_label(label, own_step)) {
             return Some(Vec::new());
         }
 
@@ -483,6 +498,17 @@ impl<'a> Occurrences<'a> {
                 let found =
                     observer.update(record, &self.awaited, self.faults, self.step, clock)?;
                 self.seen.extend(found);
+            }
+            Observer::Voters { events, since, known } => {
+                let record = events.recv().await?;
+                if let Event::Members(members) = record.event
+                    && record.us >= *since
+                {
+                    for &node in members.iter().filter(|node| !known.contains(node)) {
+                        self.seen.push_back(Occurrence::new(node, "became a voter".into(), clock));
+                    }
+                    *known = members;
+                }
             }
             Observer::Writes(clients) => {
                 let client = clients.recv().await?;

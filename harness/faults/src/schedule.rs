@@ -249,6 +249,18 @@ impl PlannedFault {
         }
     }
 
+    /// Returns whether `label` names this fault, as seen from a fault in `step`.
+    pub(super) fn has_label(&self, label: &str, step: Option<StepId>) -> bool {
+        self.label.as_deref() == Some(label) && (self.step.is_none() || self.step == step)
+    }
+
+    /// Returns whether the fault waits for an event from the moment when `other` becomes active.
+    pub(super) fn watches(&self, other: &PlannedFault) -> bool {
+        let label = self.start_trigger().and_then(|trigger| trigger.within.as_ref());
+        self.start.earliest().is_zero()
+            && label.is_some_and(|label| other.has_label(label, self.step))
+    }
+
     fn start_trigger(&self) -> Option<&Trigger> {
         match &self.start {
             Start::When { condition, .. } => condition.trigger.as_ref(),

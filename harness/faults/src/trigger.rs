@@ -47,6 +47,8 @@ pub struct Trigger {
     /// counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<Awaited>,
+    /// Another fault's label. Events only count while that fault is active, and the wait ends with it.
+    pub within: Option<String>,
     /// The phase of the run in which the trigger can fire; by default the load.
     #[serde(default, skip_serializing_if = "is_default")]
     pub during: During,
@@ -94,6 +96,8 @@ pub enum EventKind {
     BecameFollower,
     /// A node reports that it has become a candidate.
     BecameCandidate,
+    /// The store lists a node that is joining as a voter for the first time.
+    BecameVoter,
     /// A node reports a higher epoch than any node has before.
     NewEpoch,
     /// A node, a service or one of your commands prints a line.
@@ -169,6 +173,11 @@ impl Trigger {
         self.after.iter().cloned().chain([self.last()])
     }
 
+    /// Returns the labels of the faults that the trigger refers to.
+    pub fn labels(&self) -> impl Iterator<Item = String> {
+        self.sequence().filter_map(|awaited| awaited.label).chain(self.within.clone())
+    }
+
     /// Returns the target features that we need to observe these events.
     pub(super) fn features(&self) -> impl Iterator<Item = Feature> {
         self.sequence().flat_map(|awaited| awaited.features())
@@ -192,6 +201,11 @@ impl Trigger {
             let help = "choose events that start with `file-`, or remove `during`";
             problems.push(Problem::at(&["during"], message).with_help(help));
         }
+        if self.during == During::FirstStart && self.within.is_some() {
+            let message = "`within` cannot be used during the first start";
+            problems
+                .push(Problem::at(&["within"], message).with_help("remove `within` or `during`"));
+        }
         problems
     }
 }
@@ -208,6 +222,9 @@ impl Awaited {
         }
         if self.event.is_about_roles() || names_role {
             features.push(Feature::Leader);
+        }
+        if self.event == EventKind::BecameVoter {
+            features.push(Feature::Membership);
         }
         if self.event == EventKind::LogLine {
             features.push(Feature::Supervision);
@@ -300,7 +317,8 @@ impl fmt::Display for Trigger {
         for awaited in &self.after {
             write!(f, "{awaited}, then ")?;
         }
-        self.last().fmt(f)
+        self.last().fmt(f)?;
+        self.within.as_ref().map_or(Ok(()), |label| write!(f, ", while `{label}` is active"))
     }
 }
 

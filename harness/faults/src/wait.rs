@@ -9,12 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{FaultId, GroupId, WaitResult, units};
+use splitbrain_record::{Event, FaultId, FaultStep, GroupId, WaitResult, units};
+use splitbrain_testbed::events::Subscription;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::Instant;
 
 use super::Injector;
-use super::occurrences::{Occurrence, Occurrences, Origin, Progress};
+use super::occurrences::{Held, Occurrence, Occurrences, Origin, Progress};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 use crate::Skip;
@@ -63,6 +64,43 @@ pub(super) struct Scope {
 /// The event we waited for didn't happen, and no longer can.
 pub(super) struct NoEvent;
 
+/// The fault that a trigger's `within` names.
+struct Enclosing {
+    /// All the run's events, including those from before the wait.
+    events: Subscription,
+    fault: Option<FaultId>,
+}
+
+impl Enclosing {
+    /// Waits until the fault is active. Fails if it was skipped.
+    async fn began(&mut self) -> Result<(), NoEvent> {
+        loop {
+            match self.next_step().await.ok_or(NoEvent)? {
+                FaultStep::Requested { .. } => {}
+                FaultStep::InForce => return Ok(()),
+                _ => return Err(NoEvent),
+            }
+        }
+    }
+
+    async fn next_step(&mut self) -> Option<FaultStep> {
+        let own = self.fault?;
+        loop {
+            if let Event::Fault { fault, step } = self.events.recv().await?.event
+                && fault == own
+            {
+                return Some(step);
+            }
+        }
+    }
+}
+
+/// Waits until an active fault's heal begins. Without a fault, waits forever.
+async fn ended(enclosing: Option<&mut Enclosing>) {
+    let Some(enclosing) = enclosing else { return std::future::pending().await };
+    enclosing.next_step().await;
+}
+
 /// A wait's progress.
 enum Stage<'a> {
     NotObserving,
@@ -87,6 +125,8 @@ pub(super) struct Wait<'a> {
     stage: Stage<'a>,
     /// Why the latest matching event was rejected.
     rejection: Option<String>,
+    /// Holds back the fault that causes the event, until we are observing.
+    pub cause: Option<Held>,
 }
 
 impl<'a> Wait<'a> {
@@ -105,6 +145,7 @@ impl<'a> Wait<'a> {
             began,
             stage: Stage::NotObserving,
             rejection: None,
+            cause: None,
         }
     }
 
@@ -115,14 +156,25 @@ impl<'a> Wait<'a> {
         mut accept: impl FnMut(&Occurrence) -> Result<(), Skip>,
     ) -> Result<Option<Occurrence>, NoEvent> {
         let Some(trigger) = &self.condition.trigger else { return Ok(None) };
+        let mut enclosing = trigger.within.as_deref().map(|label| self.enclosing(label));
+        if let Some(enclosing) = &mut enclosing {
+            enclosing.began().await?;
+        }
+
         let observing = Occurrences::begin(self.injector, trigger, self.faults, self.scope.origin);
         if let Some(occurrences) = observing.await {
             self.stage = Stage::Event(Box::new(occurrences));
         }
+        self.cause = None;
 
-        while let Stage::Event(occurrences) = &mut self.stage
-            && let Some(occurrence) = occurrences.next().await
-        {
+        while let Stage::Event(occurrences) = &mut self.stage {
+            let occurrence = tokio::select! {
+                biased;
+                () = ended(enclosing.as_mut()) => None,
+                occurrence = occurrences.next() => occurrence,
+            };
+            let Some(occurrence) = occurrence else { break };
+
             self.rejection = accept(&occurrence).err().map(|skip| skip.reason);
             if self.rejection.is_none() {
                 // Stop observing, so that no other thread or client is held.
@@ -131,6 +183,12 @@ impl<'a> Wait<'a> {
             }
         }
         Err(NoEvent)
+    }
+
+    fn enclosing(&self, label: &str) -> Enclosing {
+        let step = self.scope.origin.step;
+        let fault = self.faults.values().find(|fault| fault.has_label(label, step));
+        Enclosing { events: self.injector.events.subscribe(), fault: fault.map(|fault| fault.id) }
     }
 
     /// Waits out the event's delay, and then until the condition's other keys all hold.

@@ -183,13 +183,14 @@ impl TaskAction {
         observe: &Request,
         before: &str,
     ) -> anyhow::Result<Evidence> {
+        let mut is_active = true;
         loop {
-            let is_active = period.continues_after(PAUSE).await;
             let answer = self.attempt(ctx, observe).await?;
             let evidence = answer.and_then(|after| evidence_of_change(observe, before, &after));
             if evidence.is_ok() || !is_active {
                 return Ok(evidence);
             }
+            is_active = period.continues_after(PAUSE).await;
         }
     }
 }

@@ -141,8 +141,10 @@ impl Injector {
         };
         let mut previous = None;
         let mut sequence = Sequence::default();
-        for fault in plan.faults.iter().cloned() {
-            let place = fault.step.map(|step| sequence.push(step));
+        for (index, fault) in plan.faults.iter().cloned().enumerate() {
+            let before = plan.faults[..index].last().filter(|before| before.step == fault.step);
+            let watches_previous = before.is_some_and(|before| fault.watches(before));
+            let place = fault.step.map(|step| sequence.push(step, watches_previous));
             let mut turn = Turn { place, ..Turn::default() };
             // Faults with a fixed time start in plan order: each waits until the previous one has
             // `passed` its turn. Conditional faults are left out, as their condition may never
@@ -552,6 +554,7 @@ impl FaultTask {
             activation.instant = Instant::now();
             if let Some(place) = &self.turn.place {
                 place.activate(ctx.victims);
+                place.await_watcher().await;
             }
         }
 

@@ -12,6 +12,7 @@ use splitbrain_record::FaultRecord;
 use splitbrain_targets::GroupId;
 use tokio::time::Instant;
 
+use super::steps::Place;
 use super::{FaultTask, SkipReason};
 use crate::Resource;
 use crate::occurrences::Occurrence;
@@ -73,6 +74,7 @@ impl FaultTask {
             scope.baseline = WriteCounts::read(&shared.injector, &scope.victims);
         }
         let mut wait = Wait::new(&shared.injector, &shared.faults, condition, scope);
+        wait.cause = self.turn.place.as_mut().and_then(Place::take_watched);
         let event = self.await_start(&mut wait, at_most).await;
 
         let wait_result = record.start_wait.insert(wait.into_result());

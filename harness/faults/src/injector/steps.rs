@@ -3,10 +3,15 @@
 //! A step begins once every fault of the previous step has ended. Within a step, each fault waits
 //! until the one before it is active. A skipped fault counts as both active and ended, so one event
 //! that never happens doesn't block the rest of the test.
+//!
+//! A task may be over within a millisecond. So if the next fault waits for an event `within` it,
+//! the task only starts its work once that fault is observing.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::StepId;
 use tokio::sync::watch;
+
+use crate::occurrences::Held;
 
 /// What later faults can see of a fault. Its channel closes when the fault has ended.
 #[derive(Clone, Copy, Default)]
@@ -22,11 +27,13 @@ pub(super) struct Sequence {
     step: Option<StepId>,
     /// The faults that the current step has so far.
     members: Vec<watch::Receiver<Cue>>,
+    /// The last fault's [`Place::watchers`].
+    watchers: watch::Sender<()>,
 }
 
 impl Sequence {
-    /// Appends a fault that belongs to `step`.
-    pub(super) fn push(&mut self, step: StepId) -> Place {
+    /// Appends a fault that belongs to `step`, and that may watch for events during the previous one.
+    pub(super) fn push(&mut self, step: StepId, watches_previous: bool) -> Place {
         let previous = self.members.last().cloned();
         let is_new_step = self.step.replace(step) != Some(step);
         let previous_step =
@@ -34,7 +41,9 @@ impl Sequence {
 
         let own = watch::Sender::default();
         self.members.push(own.subscribe());
-        Place { previous_step, previous, own }
+        let watched = watches_previous.then(|| self.watchers.subscribe());
+        self.watchers = watch::Sender::default();
+        Place { previous_step, previous, own, watchers: self.watchers.clone(), watched }
     }
 }
 
@@ -45,6 +54,10 @@ pub(super) struct Place {
     /// The fault just before this one.
     previous: Option<watch::Receiver<Cue>>,
     own: watch::Sender<Cue>,
+    /// Has a receiver while the next fault is getting ready to watch this one.
+    watchers: watch::Sender<()>,
+    /// Holds back the previous fault's work until it is dropped.
+    watched: Option<watch::Receiver<()>>,
 }
 
 impl Place {
@@ -59,6 +72,16 @@ impl Place {
         let source = previous.borrow().source;
         self.own.send_modify(|cue| cue.source = source);
         source
+    }
+
+    /// Returns what holds back the previous fault's work, if this fault watches it.
+    pub(super) fn take_watched(&mut self) -> Option<Held> {
+        Some(Box::new(self.watched.take()?))
+    }
+
+    /// Waits until the next fault can no longer miss an event that this one causes.
+    pub(super) async fn await_watcher(&self) {
+        self.watchers.closed().await;
     }
 
     /// Lets the step's next fault start, now that this one is active on `victims`.
@@ -80,7 +103,21 @@ mod tests {
 
     fn places<const N: usize>(steps: [u32; N]) -> [Place; N] {
         let mut sequence = Sequence::default();
-        steps.map(|step| sequence.push(StepId(step)))
+        steps.map(|step| sequence.push(StepId(step), false))
+    }
+
+    #[test]
+    fn a_fault_does_no_work_until_the_next_one_is_watching() {
+        let mut sequence = Sequence::default();
+        let task = sequence.push(StepId(1), false);
+        let mut kill = sequence.push(StepId(1), true);
+
+        let held = kill.take_watched();
+        assert_eq!(task.await_watcher().now_or_never(), None);
+
+        drop(held);
+        assert_eq!(task.await_watcher().now_or_never(), Some(()));
+        assert_eq!(kill.await_watcher().now_or_never(), Some(()));
     }
 
     #[test]

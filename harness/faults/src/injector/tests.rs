@@ -56,13 +56,15 @@ impl Testbed for TaskTestbed {
         self.asked.lock().push(node);
 
         let mut answers = self.answers.lock();
+        let answer = answers.get(&node).copied().unwrap_or(0);
         if *request != only_task().observe {
-            answers.insert(node, 1);
+            // At n1 the change only shows later, so the task outlasts that leader.
+            answers.insert(node, u32::from(node != NodeId(1)));
             self.status.send_replace(status_led_by(NodeId(2)));
         } else if node == NodeId(1) {
             answers.entry(node).and_modify(|answer| *answer += 1);
         }
-        Ok(answers.get(&node).copied().unwrap_or(0).to_string())
+        Ok(answer.to_string())
     }
 
     async fn fresh_status(&self) -> ClusterStatus {

@@ -17,6 +17,7 @@ use splitbrain_record::{Diagnostic, Leaders, Use};
 use splitbrain_results::input;
 use splitbrain_targets::description::FileRole;
 use splitbrain_targets::loading::{SPARES, VALUE_SIZE};
+use splitbrain_testbed::machine::KernelFeature;
 
 use super::calibration::{Calibration, Cause};
 use super::template::Choices;
@@ -67,6 +68,12 @@ pub(crate) enum Need {
     Members,
     /// The target can start a spare node.
     Spare,
+    /// A new member begins as a learner.
+    Learners,
+    /// The nodes write files, and we can hold their system calls.
+    FileCalls,
+    /// The opposite of `FileCalls`.
+    NoFileCalls,
     /// The target has the setting `value-size`.
     LargeValues,
     /// The target says how far a clock may drift.
@@ -374,6 +381,11 @@ pub(crate) fn check_need(
                 && variant.description.general.set.contains_key(SPARES),
             "the target has no `spare`",
         ),
+        Need::Learners => {
+            (variant.description.status.learners.is_some(), "the target has no `learners`")
+        }
+        Need::FileCalls => (has_file_calls(variant, calibration), "no file call can be held"),
+        Need::NoFileCalls => (!has_file_calls(variant, calibration), "file calls can be held"),
         Need::LargeValues => (
             variant.description.general.set.contains_key(VALUE_SIZE),
             "the target has no setting `value-size`",
@@ -400,4 +412,10 @@ pub(crate) fn check_need(
         }
     };
     if is_met { Ok(()) } else { Err(Refusal::unsupported(otherwise)) }
+}
+
+fn has_file_calls(variant: &Variant, calibration: Calibration) -> bool {
+    variant.description.has_own_processes()
+        && calibration.resources.disks != Use::Unused
+        && KernelFeature::HeldCalls.check().is_ok()
 }

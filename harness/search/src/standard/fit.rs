@@ -12,10 +12,13 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::RequiredEvidence;
 use splitbrain_record::{Obstacle, Use};
 use splitbrain_runner::suite::Run;
+use splitbrain_runner::suite::fault::FaultSpec;
+use splitbrain_targets::description::FileRole;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::coverage::Coverage;
 use super::list::{Instance, TRANSITIONS, Test};
+use super::transition::Transition;
 use crate::Refusal;
 use crate::application::Victim;
 use crate::plans::calibration::Calibration;
@@ -49,7 +52,7 @@ impl Store<'_> {
     pub(super) fn fit(&self, instance: &Instance, coverage: &Coverage) -> Fitted {
         let test = instance.template;
         if !self.meets(&test.needs) {
-            return Fitted::default();
+            return Fitted { run: None, obstacle: self.too_few_nodes(&test.needs) };
         }
         if let Some(obstacle) = self.obstacle_to(instance) {
             return Fitted { run: None, obstacle: Some(obstacle) };
@@ -81,7 +84,7 @@ impl Store<'_> {
         if !steps.is_empty()
             && let Ok(run) = self.draft(test, &whole)
         {
-            return Fitted { run: Some(run), obstacle: None };
+            return Fitted { run: Some(run), obstacle: self.limitation(test) };
         }
 
         let mut run = None;
@@ -105,8 +108,9 @@ impl Store<'_> {
             && let Some(milder) = &test.otherwise
         {
             shape.steps.push(StepTemplate { faults: milder.clone(), ..StepTemplate::default() });
-            run = self.draft(test, &shape).ok();
+            run = self.draft(test, &shape).map_err(|obstacle| obstacles.push(obstacle)).ok();
         }
+        obstacles.extend(self.limitation(test));
 
         // An obstacle that prevents a pass matters most.
         let obstacle = obstacles.into_iter().min_by_key(|obstacle| obstacle.waiver().is_none());
@@ -115,16 +119,57 @@ impl Store<'_> {
 
     /// Returns the test's steps that make sense for this store.
     fn steps(&self, test: &Test) -> Vec<StepTemplate> {
-        let templates = match &test.at_each_transition {
+        self.templates(test).iter().flat_map(|step| self.expand(step)).collect()
+    }
+
+    fn templates(&self, test: &Test) -> Vec<StepTemplate> {
+        match &test.at_each_transition {
             Some(disturbance) => {
-                let is_skipped = |name| self.variant.guarantee.skip.contains_key(name);
-                let wanted = TRANSITIONS.iter().filter(|change| !change.is.iter().any(is_skipped));
-                wanted.map(|transition| transition.step(disturbance)).collect()
+                let step = |transition: &Transition| {
+                    let moments = transition.moments(disturbance, |needs| self.meets(needs));
+                    transition.step(disturbance, &moments)
+                };
+                self.transitions().map(step).collect()
             }
             None if test.steps.is_empty() => vec![StepTemplate::default()],
             None => test.steps.clone(),
+        }
+    }
+
+    /// Returns the transitions that the guarantee doesn't skip.
+    fn transitions(&self) -> impl Iterator<Item = &'static Transition> {
+        let is_skipped = |name| self.variant.guarantee.skip.contains_key(name);
+        TRANSITIONS.iter().filter(move |transition| !transition.is.iter().any(is_skipped))
+    }
+
+    /// Says why a test does less for this store than for others, although its plan is valid.
+    fn limitation(&self, test: &Test) -> Option<Obstacle> {
+        let caveat = |transition: &Transition| {
+            let disturbance = test.at_each_transition.as_ref()?;
+            let moments = transition.moments(disturbance, |needs| self.meets(needs));
+            let caveat = moments.iter().find_map(|moment| moment.caveat.clone())?;
+            let is_used = !self.expand(&transition.step(disturbance, &moments)).is_empty();
+            is_used.then_some(Obstacle::Target(caveat))
         };
-        templates.iter().flat_map(|step| self.expand(step)).collect()
+
+        let for_larger =
+            || self.templates(test).iter().find_map(|step| self.too_few_nodes(&step.needs));
+        self.transitions().find_map(caveat).or_else(for_larger)
+    }
+
+    /// Returns an obstacle if a larger cluster might meet all these needs, and this one doesn't.
+    fn too_few_nodes(&self, needs: &[Need]) -> Option<Obstacle> {
+        let mut nodes = None;
+        for need in needs.iter().filter(|need| !self.meets(&[**need])) {
+            match need {
+                Need::Minority => nodes = Some(3),
+                Need::Peers => nodes = nodes.or(Some(2)),
+                // Only a larger cluster could show these.
+                Need::KnownLeader | Need::Failover | Need::FailoverByCut => {}
+                _ => return None,
+            }
+        }
+        nodes.map(needs_nodes)
     }
 
     fn meets(&self, needs: &[Need]) -> bool {
@@ -200,7 +245,11 @@ impl Store<'_> {
             None => json!({ "event": "byte-received", "nth": 3000, "node": "source" }),
         };
 
+        let log_files = description.launch.on_disk.get(&FileRole::Log);
+        let log_files = log_files.map(|files| literal(String::from(files.clone())));
+
         let variables = [
+            ("log-files", json!(log_files)),
             ("installing", installing),
             ("has-spare", json!(self.meets(&[Need::Spare]))),
             ("newcomer", json!(NodeId(base.target.nodes + 1))),
@@ -216,6 +265,10 @@ impl Store<'_> {
 
     /// Returns a valid test with the steps that `shape` has so far.
     fn draft(&self, test: &Test, shape: &Part) -> Result<Run, Obstacle> {
+        if self.variant.base.target.nodes == 1 && shape.steps.iter().any(hits_follower) {
+            return Err(needs_nodes(2));
+        }
+
         let names = [self.variant.name.clone(), size_name(self.variant.base.target.nodes)];
         let parts = [vec![shape], self.space.catalog.named(&names)].concat();
 
@@ -232,6 +285,14 @@ impl Store<'_> {
         self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
         Ok(run)
     }
+}
+
+fn needs_nodes(nodes: u16) -> Obstacle {
+    Obstacle::Target(format!("needs at least {nodes} nodes"))
+}
+
+fn hits_follower(step: &StepTemplate) -> bool {
+    json!(step.faults).to_string().contains(&json!("$follower").to_string())
 }
 
 fn obstacle(refusal: Refusal, test: &Test) -> Obstacle {
@@ -277,10 +338,19 @@ where
 /// A search's plan may miss some of its faults, but a standard test must do what its name says.
 fn require_faults(run: &mut Run, test: &Test) {
     let in_steps = run.steps.iter_mut().flat_map(|step| &mut step.faults);
-    for spec in in_steps.chain(&mut run.faults) {
+    let mut is_certain = false;
+    for FaultSpec { fault, schedule } in in_steps.chain(&mut run.faults) {
+        // A transition may end without the event that we aim at. The survey lists that as not tested.
+        let may_miss = schedule.trigger.as_ref().is_some_and(|trigger| trigger.within.is_some());
+        is_certain |= !may_miss && test.any_of == Some(fault.kind());
+
         // It's up to the store whether it fails over, or is back in time for a repetition.
-        spec.schedule.optional = spec.schedule.until.is_some() || spec.schedule.every.is_some();
+        schedule.optional = may_miss || schedule.until.is_some() || schedule.every.is_some();
     }
 
-    run.evidence = test.any_of.map_or(RequiredEvidence::EveryFault, RequiredEvidence::Any);
+    run.evidence = match test.any_of {
+        Some(_) if test.at_each_transition.is_some() && !is_certain => RequiredEvidence::AnyFault,
+        Some(kind) => RequiredEvidence::Any(kind),
+        None => RequiredEvidence::EveryFault,
+    };
 }

@@ -9,7 +9,8 @@ use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::Capability;
 use splitbrain_record::{
-    Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use, WaitResult,
+    Effect, FaultRecord, Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use,
+    WaitResult,
 };
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
@@ -37,6 +38,9 @@ pub struct Outcome {
     pub(crate) resources: Resources,
     /// Whether the last quarter of the faults still found a new kind of request, so that there may be more.
     pub(crate) had_more_requests: bool,
+    /// Whether a step's last attempt went without one of its faults.
+    #[serde(default)]
+    pub(crate) skipped_a_fault: bool,
 }
 
 impl Outcome {
@@ -55,6 +59,7 @@ impl Outcome {
             convergence: convergence_time(record),
             resources: record.resources.unwrap_or_default(),
             had_more_requests: late_triggers.any(|trigger| trigger.request.is_some()),
+            skipped_a_fault: skipped_a_fault(&record.faults),
         }
     }
 
@@ -69,8 +74,16 @@ impl Outcome {
             convergence: None,
             resources: Resources::default(),
             had_more_requests: false,
+            skipped_a_fault: false,
         }
     }
+}
+
+fn skipped_a_fault(faults: &[FaultRecord]) -> bool {
+    let was_retried = |fault: &FaultRecord| {
+        faults.iter().any(|other| other.step == fault.step && other.retry > fault.retry)
+    };
+    faults.iter().any(|fault| matches!(fault.effect, Effect::Skipped(_)) && !was_retried(fault))
 }
 
 /// The finished tests, by name.
@@ -226,6 +239,13 @@ impl Survey {
         if outcomes.get(&name).is_some_and(|outcome| outcome.had_more_requests) {
             let why = "the test ended while it was still finding new kinds of request";
             obstacle.get_or_insert(Obstacle::Target(why.to_string()));
+        }
+        let has_missed =
+            |outcome: &Outcome| outcome.skipped_a_fault && outcome.result == RunResult::Pass;
+        if template.at_each_transition.is_some() && outcomes.get(&name).is_some_and(has_missed) {
+            let why = "a transition ended without the event that a fault was aimed at; `splitbrain report` shows the skipped fault";
+            let obstacle = Obstacle::Target(why.to_string());
+            self.scope.untested.push(Untested { name: test.name(), is_partial: true, obstacle });
         }
         if let Some(obstacle) = obstacle {
             let is_partial = run.is_some();

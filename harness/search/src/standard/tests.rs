@@ -238,14 +238,50 @@ fn every_transition_is_disturbed_in_every_way() {
     let survey = complete(rich());
 
     let ways = ["", "-crash", "-partition", "-restart"].map(|way| format!("transitions{way}"));
-    for (name, added) in ways.iter().zip([0, 1, 1, 2]) {
+
+    // A new member, a removal, a snapshot and one task. A learner is hit twice, and the load is held
+    // for a fault at a write.
+    let aimed = [4, 4, 2, 3];
+    for (name, expected) in ways.iter().zip([[2, 2, 1, 1], aimed, aimed, [4, 4, 3, 3]]) {
         let test = survey.tests.iter().find(|test| test.run.name == *name);
         let test = test.unwrap_or_else(|| panic!("{name}: {:?}", survey.scope.untested));
         let faults: Vec<usize> = test.run.steps.iter().map(|step| step.faults.len()).collect();
-
-        // A snapshot, one task, a new member and a removal.
-        assert_eq!(faults, [1, 1, 2, 2].map(|cause| cause + added), "{name}");
+        assert_eq!(faults, expected, "{name}");
     }
+    assert!(faults(&survey, "transitions-crash").contains("became-voter"));
+}
+
+fn why_untested<'a>(survey: &'a Survey, name: &str) -> Option<&'a str> {
+    Some(survey.scope.untested.iter().find(|test| test.name == name)?.obstacle.why())
+}
+
+#[test]
+fn a_fault_that_may_have_missed_its_transition_is_listed() {
+    const TEST: &str = "transitions-crash";
+    assert_eq!(why_untested(&complete(rich()), TEST), None);
+
+    let in_memory =
+        after(rich(), &[passed(Resources { disks: Use::Unused, ..Resources::default() }); 3]);
+    assert!(why_untested(&in_memory, TEST).unwrap().contains("40 ms"));
+
+    let suite = standard(rich());
+    let missed = Outcome { skipped_a_fault: true, ..passed(Resources::default()) };
+    let outcomes = suite.names().into_iter().map(|name| (name, missed)).collect();
+    let survey = suite.surveys(&outcomes, None).remove(0);
+    assert!(why_untested(&survey, TEST).unwrap().contains("skipped fault"));
+}
+
+#[test]
+fn the_tests_that_need_more_nodes_are_listed() {
+    let survey = complete(small("nodes: 1"));
+
+    assert_eq!(why_untested(&survey, "walk"), Some("needs at least 3 nodes"));
+    for test in ["interrupted-catch-up", "catch-up"] {
+        assert_eq!(why_untested(&survey, test), Some("needs at least 2 nodes"), "{test}");
+    }
+    let untested = &survey.scope.untested;
+    assert!(untested.iter().all(|test| !test.obstacle.why().contains("`n2`")), "{untested:?}");
+    assert_eq!(why_untested(&survey, "mixed-versions"), None);
 }
 
 #[test]

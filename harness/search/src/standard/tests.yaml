@@ -26,6 +26,7 @@
 #   $every-size           the fault is copied for sizes from 3 kB to 50 kB
 #   $each-task            the step is repeated for each of the target's tasks
 #   $installing           the event that `source` begins to install a snapshot
+#   $log-files            the pattern in `on-disk.log`, if there is one
 #   $newcomer             the first spare node, if the target `$has-spare`
 #   $slowest-clock        the lowest clock rate that `explore.max-drift` allows
 #
@@ -46,49 +47,58 @@ choose:
 #
 #   $subject    the node that goes through the transition
 #   $cut        the node whose isolation disturbs it most
-#   $during     when it is under way
-#   $after      when it has just ended, for a fault that follows one which began `$during` it
+#   $begins     when it begins
+#   $after      when it has just ended, for a fault that follows one which started when it `$begins`
+#   $during     the fault is copied for each moment under `during` whose `needs` are met, and gets its `start`.
+#               The faults under `prepare` come before the cause. A `caveat` is listed under "Not tested".
 transitions:
-  - is: [catch-up]
-    needs: [store, peers, snapshots]
-    cause:
-      - partition: { isolate: $follower, scope: $peers, action: reject, when: $serving, at-most: $patience, for: $lag + 1s }
-      - $drop-old-entries
-    choose:
-      subject: source
-      cut: source
-      during: { trigger: $installing, at-most: $lag + 6E + 4s }
-      after: { at: 500ms }
-
-  - is: [maintenance]
-    needs: [store]
-    cause: [task: { name: $each-task, node: $leader, label: cause, for: 6E + 8s }]
-    choose:
-      subject: source
-      cut: source
-      during: { at: 40ms }
-      after: &cause-healed { trigger: { event: fault-healed, label: cause } }
-
+  # The members change first, because a store may refuse that for seconds after a restart or a partition.
   # Slow links stretch each step of a change. The newcomer begins as a learner, if the store has those.
   - is: [membership, replace-member]
     needs: [peers, history, known-leader, spare]
     cause:
       - &slow-change { delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: cause } } } }
       - membership: { change: add, label: cause, for: 6E + 20s }
-    choose:
-      subject: $newcomer
-      cut: leader
-      during: { trigger: { event: byte-received, node: $newcomer, nth: 1500 }, at-most: 4E + 20s }
-      after: *cause-healed
+    during:
+      - start: &copying { trigger: { event: byte-received, node: $newcomer, nth: 1500, within: cause }, at-most: 4E + 20s }
+      - needs: [learners]
+        start: { trigger: { event: became-voter, within: cause }, at-most: 6E + 20s }
+    choose: { subject: $newcomer, cut: leader, begins: *copying, after: &cause-healed { trigger: { event: fault-healed, label: cause } } }
 
+  # When the first follower stores the change, the leader can't know yet that it is committed. The writes in flight get
+  # 300 ms to finish before it.
   - is: [membership, replace-member]
     needs: [history, known-leader, minority, members]
-    cause: [*slow-change, membership: { change: remove, node: follower, label: cause, for: 6E + 20s }]
-    choose:
-      subject: leader
-      cut: leader
-      during: { at: 50ms }
-      after: *cause-healed
+    cause: [*slow-change, membership: { change: remove, node: follower, label: cause, at: 300ms, for: 6E + 20s }]
+    during:
+      - needs: [file-calls]
+        # The load is held until the fault hits, so that the write that triggers it is not a client's.
+        prepare: &hold-load [partition: { isolate: all, scope: clients, action: $hold, until: { trigger: { event: fault-active, label: hit } } }]
+        start: { label: hit, trigger: { event: file-write, match: $log-files, node: follower, within: cause }, at-most: 6E + 20s }
+      - &timed
+        needs: [no-file-calls]
+        start: { at: 40ms }
+        caveat: no file write could be awaited, so the fault came after 40 ms, when a short task or removal may have been over
+    choose: { subject: leader, cut: leader, begins: { at: 0s }, after: *cause-healed }
+
+  - is: [catch-up]
+    needs: [store, peers, snapshots]
+    cause:
+      - partition: { isolate: $follower, scope: $peers, action: reject, when: $serving, at-most: $patience, for: $lag + 1s }
+      - $drop-old-entries
+    during:
+      - start: &installing { trigger: $installing, at-most: $lag + 6E + 4s }
+    choose: { subject: source, cut: source, begins: *installing, after: { at: 500ms } }
+
+  - is: [maintenance]
+    needs: [store]
+    cause: [task: { name: $each-task, node: $leader, label: cause, for: 6E + 8s }]
+    during:
+      - needs: [file-calls]
+        prepare: *hold-load
+        start: { label: hit, trigger: { event: file-write, node: source, within: cause }, at-most: 6E + 8s }
+      - *timed
+    choose: { subject: source, cut: source, begins: { at: 0s }, after: *cause-healed }
 
 tests:
   - name: nothing-breaks
@@ -314,7 +324,7 @@ tests:
     any-of: kill
     choose: *transitions
     at-each-transition:
-      - partition: { isolate: all, scope: clients, action: reject, ...: $during, until: { trigger: { event: fault-healed, label: restart } } }
+      - partition: { isolate: all, scope: clients, action: reject, ...: $begins, until: { trigger: { event: fault-healed, label: restart } } }
       - kill: { node: $subject, label: restart, ...: $after, for: 10ms }
 
   # An isolated node may take seconds to give up on the others, and only then respond from its own copy. The partition

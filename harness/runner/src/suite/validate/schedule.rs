@@ -181,8 +181,7 @@ pub(super) fn check_labels(
     spec: &FaultSpec,
     visible: &[&FaultSpec],
 ) {
-    let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
-    for label in awaited.filter_map(|awaited| awaited.label) {
+    for label in spec.schedule.triggers().flat_map(|trigger| trigger.labels()) {
         let schedules = visible.iter().map(|other| &other.schedule);
         let named: Vec<_> =
             schedules.filter(|other| other.label.as_ref() == Some(&label)).collect();
