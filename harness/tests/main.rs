@@ -54,6 +54,7 @@ mod probes;
 mod quoted_text;
 mod readme;
 mod replay;
+mod rerun;
 mod restricted;
 mod routing;
 mod safe_stops;

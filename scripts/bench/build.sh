@@ -39,7 +39,7 @@ for commit in "$@"; do
       test) timed 'cargo test --workspace' cargo test --locked --workspace --no-fail-fast ;;
       install) timed 'cargo install --path .' cargo install --locked --path . --force --root "$scratch" ;;
       edit)
-        edit harness/src/cli/run.rs
+        edit harness/src/cli/run/mod.rs
         timed 'rebuild after editing the CLI' cargo build --locked
         edit reports/src/text/screens/run.rs
         timed 'rebuild after editing a report' cargo build --locked

@@ -47,16 +47,16 @@ pub(super) struct SubjectArgs {
 }
 
 /// The arguments that name the previous release.
-#[derive(clap::Args, Default)]
+#[derive(Clone, clap::Args, Default)]
 pub(super) struct UpgradeArgs {
     /// Also test a rolling upgrade from the release with this setting, such as version=3.4 or
     /// program=./old/server
     #[arg(long, value_name = "NAME=VALUE")]
-    upgrade_from: Vec<Assignment>,
+    pub(super) upgrade_from: Vec<Assignment>,
 
     /// Also test a downgrade back to that release
     #[arg(long, requires = "upgrade_from")]
-    rollback: bool,
+    pub(super) rollback: bool,
 }
 
 impl UpgradeArgs {

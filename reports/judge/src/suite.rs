@@ -101,6 +101,10 @@ fn decided(suite: SuiteRecord, objections: &[Objection]) -> SuiteRecord {
     let mut exit_reason =
         if reasons.is_empty() { code.meaning().to_string() } else { reasons.join("; ") };
 
+    if !suite.plan.over_budget.is_empty() {
+        let tests = units::counted(suite.plan.over_budget.len() as u64, "test");
+        exit_reason += &format!("; the budget left out {tests}");
+    }
     match &suite.part {
         Some(part) if suite.is_empty_part() => {
             exit_reason = format!(

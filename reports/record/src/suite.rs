@@ -81,7 +81,9 @@ impl SuiteRecord {
             Some((test, _)) if self.repeat.is_some() => test,
             _ => &run.name,
         };
-        self.plan.standard.iter().flat_map(|scope| &scope.tests).any(|test| test == name)
+        // A test that only measures is not repeated, and has no number.
+        let mut tests = self.plan.standard.iter().flat_map(|scope| &scope.tests);
+        tests.any(|test| test == name || *test == run.name)
     }
 
     /// Returns the planned tests that have no run, by name.

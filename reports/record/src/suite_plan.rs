@@ -26,6 +26,9 @@ pub struct SuitePlan {
     /// What the standard suite covers for each of the target's guarantees. Empty for other suites.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub standard: Vec<StandardScope>,
+    /// The tests that `run --budget` left out or cut short. They are not goals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub over_budget: Vec<Untested>,
 }
 
 /// What the standard suite covers for one guarantee, given what its first tests showed.
@@ -87,6 +90,7 @@ impl SuitePlan {
             part.goals.iter().for_each(|goal| whole.add_goal(goal.clone()));
             part.gaps.iter().for_each(|gap| whole.add_gap(gap.cause, &gap.why));
             part.standard.iter().for_each(|scope| whole.add_scope(scope));
+            whole.over_budget.extend(part.over_budget.iter().cloned());
         }
 
         if !missing.is_empty() {

@@ -2,14 +2,14 @@
 //!
 //! A failed run is a `failure`. An undecided or aborted run is an `error`, because CI systems show
 //! skipped tests as green. It is only `skipped` if the suite passed all the same, as a search does
-//! if other runs met its goals.
+//! if other runs met its goals. A test that exceeded the budget is `skipped` too.
 
 use std::io::{self, Write};
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use splitbrain_record::{Check, Expect, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{Check, Expect, Purpose, RunRecord, RunResult, SuiteRecord, Untested};
 
 use crate::text::layout::words;
 
@@ -27,6 +27,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     ]);
 
     tests.add_test_cases(suite.runs.iter().map(|run| test_case(suite, run)));
+    tests.add_test_cases(suite.plan.over_budget.iter().map(|test| skipped_case(suite, test)));
     // Without this case, a suite that lacks runs or a required assertion would look green.
     let all_passed = suite.runs.iter().all(|run| run.result == RunResult::Pass);
     if !suite.not_started().is_empty() || (suite.exit_code != 0 && all_passed) {
@@ -48,6 +49,15 @@ fn missing_runs_case(suite: &SuiteRecord) -> TestCase {
 
     let mut case = TestCase::new("all runs", status);
     case.set_classname(&suite.suite);
+    case
+}
+
+fn skipped_case(suite: &SuiteRecord, test: &Untested) -> TestCase {
+    let mut status = TestCaseStatus::skipped();
+    status.set_message(test.obstacle.why());
+
+    let mut case = TestCase::new(&test.name, status);
+    case.set_classname(format!("{}.{}", suite.suite, words::purpose(&Purpose::Test)));
     case
 }
 

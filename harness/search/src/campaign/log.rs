@@ -24,6 +24,7 @@ use splitbrain_runner::batch::selection::Part;
 use splitbrain_targets::OWN_PROGRAM;
 
 use super::identity::Identity;
+use super::request::Request;
 use super::trial::{TestedImage, Trial};
 
 /// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
@@ -61,6 +62,9 @@ pub struct Header {
     pub part: (u64, u64),
     /// The command line; `None` for merged parts.
     pub command: Option<String>,
+    /// The arguments of `run`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<Request>,
     /// What `explore` can and cannot try on this target.
     pub offer: Offer,
     /// How many crash images were skipped, because an identical one had been tested.
@@ -87,6 +91,7 @@ impl Header {
             seed: seed.0,
             part: (1, 1),
             command: None,
+            request: None,
             offer: Offer::default(),
             duplicate_images: 0,
         }
@@ -132,24 +137,24 @@ impl Log {
         let Some(directory) = resume else { return Ok(Log { header, trials: Vec::new() }) };
 
         let log = Log::read(directory)?;
-        if log.header.identity.difference(&header.identity).is_none()
-            && log.header.part == header.part
-        {
+        let difference = log.header.identity.difference(&header.identity);
+        if difference.is_none() && log.header.part == header.part {
             return Ok(log);
         }
 
         let Header { subject, part: (number, of), command, .. } = &log.header;
-        let message = format!(
-            "{} holds a different search: part {number}/{of} of {subject}",
-            directory.display()
-        );
+        let other = match difference.filter(|_| header.kind == Kind::Run) {
+            Some(difference) => format!("other results: {difference}"),
+            None => format!("a different search: part {number}/{of} of {subject}"),
+        };
+        let message = format!("{} holds {other}", directory.display());
         let command = command.as_deref().unwrap_or("the same arguments as before");
         let help = format!("add --resume to {command}, and do not change the files that it names");
         Err(usage(Diagnostic::new(message, help)))
     }
 
     /// Reads the log in `directory`.
-    pub(super) fn read(directory: &Path) -> anyhow::Result<Log> {
+    pub fn read(directory: &Path) -> anyhow::Result<Log> {
         let directory = SuiteDirectory::at(directory);
         let text = directory.read_campaign()?;
         Log::parse(&text)

@@ -12,6 +12,7 @@
 pub(crate) mod identity;
 pub mod log;
 pub mod merge;
+pub mod request;
 pub mod trial;
 
 use std::collections::BTreeSet;
@@ -214,6 +215,22 @@ impl<'a> Campaign<'a> {
     /// Returns the campaign's total duration, including earlier sessions.
     pub(crate) fn seconds(&self) -> f64 {
         self.earlier_seconds + self.elapsed().as_secs_f64()
+    }
+
+    /// Returns how long the latest run took besides its load, to start its cluster and to audit it.
+    pub(crate) fn overhead(&self) -> Option<Duration> {
+        let trial = self.log.trials.iter().rfind(|trial| trial.audit > Micros(0))?;
+        let run = self.records.iter().find(|run| run.name == trial.name)?;
+        Some(Duration::from_micros(trial.took.saturating_sub(run.load).0))
+    }
+
+    /// Removes these plans' runs from the log and the records, so that they count as untried.
+    pub(crate) fn forget(&mut self, plans: &[String]) -> anyhow::Result<()> {
+        let earlier = &self.log.trials[..self.earlier_trials];
+        self.earlier_trials -= earlier.iter().filter(|trial| plans.contains(&trial.plan)).count();
+        self.log.trials.retain(|trial| !plans.contains(&trial.plan));
+        self.records.retain(|run| !plans.contains(&run.name));
+        self.log.write(self.batch.directory.path())
     }
 
     /// Returns the plans in progress, by name.

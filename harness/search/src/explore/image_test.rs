@@ -70,6 +70,10 @@ impl ImageTest {
         batch.targets.add(&explorer.targets(), 1)?;
 
         let directory = batch.directory.inner(&format!("{name}.search"));
+        // A resumed suite may find the runs of a session that was killed.
+        if directory.path().exists() {
+            directory.remove()?;
+        }
         fs::create_dir(directory.path())?;
         Ok(ImageTest {
             name,
@@ -83,6 +87,11 @@ impl ImageTest {
             upcoming: None,
             is_concluded: false,
         })
+    }
+
+    /// Returns how long a test may go on after its recording.
+    pub(crate) fn longest(plan: &ImagePlan) -> Duration {
+        OVERTIME_FACTOR * plan.time.map_or(Duration::ZERO, Time::duration)
     }
 
     /// Returns the test's runs in progress, by their plans' names.

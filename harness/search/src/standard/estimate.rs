@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use splitbrain_record::units;
 
+use super::list::{BY_VALUE, Test};
+
 /// A test's load lasts this long on average, plus [`FAILOVERS`] times the failover time.
 const LOAD: Duration = Duration::from_secs(8);
 const FAILOVERS: u32 = 10;
@@ -20,6 +22,26 @@ const LONGEST: f64 = 2.0;
 
 /// We explain any estimate above this.
 const LONG: Duration = Duration::from_secs(180);
+
+/// Where a test stands under a budget.
+#[derive(Clone, Copy)]
+pub(crate) struct Priority {
+    /// The lowest rank starts first.
+    pub rank: usize,
+    /// About how long its load takes.
+    pub load: Duration,
+}
+
+impl Priority {
+    pub(super) fn new(test: &Test, failover: Option<Duration>) -> Priority {
+        let rank = BY_VALUE.iter().position(|cost| cost.test == test.name);
+        let cost = rank.map(|rank| &BY_VALUE[rank]);
+        let (fixed, failovers) =
+            cost.map_or((LOAD, FAILOVERS), |cost| (cost.takes.duration(), cost.failovers));
+        let load = fixed + failovers * failover.unwrap_or(FAILOVER_ASSUMED);
+        Priority { rank: rank.unwrap_or(BY_VALUE.len()), load }
+    }
+}
 
 /// What decides how long the remaining tests take.
 pub(crate) struct Estimate {

@@ -21,6 +21,9 @@ pub(crate) static TESTS: LazyLock<&[Test]> = LazyLock::new(|| &FILE.tests);
 /// The rare transitions, in the order in which a test goes through them.
 pub(super) static TRANSITIONS: LazyLock<&[Transition]> = LazyLock::new(|| &FILE.transitions);
 
+/// The tests that a budget runs first, in that order.
+pub(super) static BY_VALUE: LazyLock<&[Cost]> = LazyLock::new(|| &FILE.by_value);
+
 static FILE: LazyLock<File> = LazyLock::new(|| {
     let parsed = splitbrain_config::parse::<File>("tests.yaml", include_str!("tests.yaml"));
     let (mut file, _) = parsed.unwrap_or_else(|error| panic!("{error}"));
@@ -34,11 +37,21 @@ static FILE: LazyLock<File> = LazyLock::new(|| {
 });
 
 #[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct File {
     choose: Choices,
+    by_value: Vec<Cost>,
     transitions: Vec<Transition>,
     tests: Vec<Test>,
+}
+
+/// About how long a test's load takes: a fixed time, and a number of failovers.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Cost {
+    pub test: String,
+    pub takes: Time,
+    pub failovers: u32,
 }
 
 /// A standard test's template. `tests.yaml` explains the keys.

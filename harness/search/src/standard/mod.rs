@@ -8,19 +8,21 @@
 //!
 //! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `coverage` spreads the
 //! workloads over them. `survey` decides which are due, and `selection` which of those this machine
-//! runs. [`StandardSuite`] hands them to a suite's campaign. A search opens with the same tests.
+//! runs. `reuse` lets earlier measurements stand in for the first tests. [`StandardSuite`] hands the
+//! tests to a suite's campaign. A search opens with the same tests.
 
 mod coverage;
 mod estimate;
 mod fit;
 pub(crate) mod list;
+mod reuse;
 pub(crate) mod selection;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 mod transition;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -32,10 +34,12 @@ use splitbrain_runner::batch::selection::{Globs, Part, numbered_names};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
-pub(crate) use self::estimate::Estimate;
+use self::coverage::Coverage;
+pub(crate) use self::estimate::{Estimate, Priority};
 use self::list::{Instance, Measurement, TESTS, Test, instances};
 use self::selection::Selection;
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
+use super::plans::calibration::Failover;
 use super::plans::catalog::Catalog;
 use super::plans::space::Space;
 use super::subject::{PROGRESS, Subject, Variant};
@@ -49,6 +53,8 @@ pub struct StandardSuite {
     selection: Selection,
     /// How many times each test runs.
     repeat: u32,
+    /// The earlier outcomes that stand in for measuring tests.
+    reused: Outcomes,
     /// The cached result of `assumed_surveys`.
     assumed: OnceLock<Vec<Survey>>,
 }
@@ -58,6 +64,8 @@ pub struct StandardSuite {
 pub(crate) struct Due {
     pub tests: Vec<PlannedRun>,
     pub images: Vec<ImagePlan>,
+    /// The tests' priorities, by name.
+    pub priorities: BTreeMap<String, Priority>,
 }
 
 /// One guarantee's test of crash images.
@@ -85,7 +93,13 @@ impl StandardSuite {
         check_skips(&space)?;
 
         let selection = Selection { only: Globs::new(only), part };
-        let suite = StandardSuite { space, selection, repeat, assumed: OnceLock::new() };
+        let suite = StandardSuite {
+            space,
+            selection,
+            repeat,
+            reused: Outcomes::new(),
+            assumed: OnceLock::new(),
+        };
         for survey in suite.surveys(&Outcomes::new(), None) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
                 let why = survey.scope.untested[0].obstacle.why();
@@ -154,9 +168,12 @@ impl StandardSuite {
                 !outcomes.contains_key(name)
                     && self.selection.includes(subject, variant, template, name)
             };
+            let failover = survey.failover.and_then(Failover::time).map(Time::duration);
             for test in survey.tests.iter().filter(|test| is_due(test.template, &test.run.name)) {
-                let names = self.run_names(&test.run.name).into_iter();
-                due.tests.extend(names.map(|name| test.plan(&self.space, name, seed)));
+                for name in self.run_names(&test.run.name) {
+                    due.priorities.insert(name.clone(), Priority::new(test.template, failover));
+                    due.tests.push(test.plan(&self.space, name, seed));
+                }
             }
 
             let Some(template) = survey.images else { continue };
@@ -217,9 +234,10 @@ impl StandardSuite {
         waived: &[Waiver],
         plan: &mut SuitePlan,
     ) {
-        for Survey { mut scope, .. } in self.surveys(&self.outcomes(finished), None) {
+        let outcomes = self.outcomes(finished);
+        for survey in self.surveys(&outcomes, None) {
+            let mut scope = self.scope(survey, finished);
             let prefix = prefix(&scope);
-            self.retain_selected(&mut scope);
             scope.untested.extend(
                 without_images.iter().filter(|test| test.name.starts_with(&prefix)).cloned(),
             );
@@ -237,10 +255,54 @@ impl StandardSuite {
         let selected = self.names().into_iter().filter(|name| self.selection.only.matches(name));
         let with_faults: Vec<String> =
             selected.filter(|name| !name.ends_with(&TESTS[0].name)).collect();
-        let outcomes = self.outcomes(finished);
         if !with_faults.is_empty() && !with_faults.iter().any(|name| outcomes.contains_key(name)) {
             plan.add_gap(Cause::FaultMissed, "none of the selected faults could be tested");
         }
+    }
+
+    /// Returns a survey's scope, without any claim about the tests that did not run.
+    fn scope(&self, survey: Survey, finished: &[RunRecord]) -> StandardScope {
+        let Survey { mut scope, tests, .. } = survey;
+        self.retain_selected(&mut scope);
+
+        let has_run = |test: &&ReadyTest| {
+            let names = self.run_names(&test.run.name);
+            finished.iter().any(|run| names.contains(&run.name))
+        };
+        let mut coverage = Coverage::default();
+        tests.iter().filter(has_run).for_each(|test| coverage.add(&test.run));
+        let used = coverage.names();
+        if scope.workloads.iter().any(|workload| used.contains(workload)) {
+            scope.workloads.retain(|workload| used.contains(workload));
+        }
+
+        if tests.iter().any(|test| self.reused.contains_key(&test.run.name)) {
+            let note = "Some of this was measured in an earlier run.".to_string();
+            scope.failover =
+                Some(Vec::from_iter(scope.failover.take().into_iter().chain([note])).join(" "));
+        }
+        scope
+    }
+
+    /// Returns the selected runs that fit the store, as far as we know, but have not `finished`.
+    pub(crate) fn remaining_runs(&self, finished: &[RunRecord]) -> Vec<String> {
+        let surveys = self.surveys(&self.outcomes(finished), None);
+        let mut runs = Vec::new();
+        for (survey, assumed) in surveys.iter().zip(self.assumed_surveys()) {
+            let known = if survey.failover.is_some() { survey } else { assumed };
+            let selected =
+                known.scope.tests.iter().filter(|test| self.selection.only.matches(test));
+            if survey.scope.stopped_by.is_none() {
+                runs.extend(selected.flat_map(|test| self.run_names(test)));
+            }
+        }
+        runs.retain(|name| finished.iter().all(|run| run.name != *name));
+        runs
+    }
+
+    /// Returns what a run measured.
+    pub(crate) fn outcome(&self, run: &RunRecord) -> Outcome {
+        Outcome::new(run, &self.space.subject)
     }
 
     /// Returns a hash of everything that decides the tests.
@@ -286,13 +348,20 @@ impl StandardSuite {
             if runs.clone().count() < names.len() {
                 return None;
             }
-            Some((test, Outcome::new(runs.max_by_key(|run| run.result)?, &self.space.subject)))
+            Some((test, self.outcome(runs.max_by_key(|run| run.result)?)))
         };
-        self.names().into_iter().filter_map(outcome).collect()
+        let mut outcomes = self.reused.clone();
+        outcomes.extend(self.names().into_iter().filter_map(outcome));
+        outcomes
     }
 
+    /// Returns the names of a test's runs. A test that only measures for others runs once, and so
+    /// does the baseline, unless `--only` names it.
     fn run_names(&self, test: &str) -> Vec<String> {
-        if self.repeat == 1 {
+        let only = &self.selection.only;
+        let is_baseline = test.ends_with(&TESTS[0].name);
+        let selects_all = only.matches("");
+        if self.repeat == 1 || !only.matches(test) || (is_baseline && selects_all) {
             return vec![test.to_string()];
         }
         numbered_names(test, self.repeat).collect()

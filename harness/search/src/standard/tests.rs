@@ -373,3 +373,57 @@ fn a_shared_mapping_rules_out_images_if_the_store_only_survives_kills() {
     let images = survey.scope.untested.iter().find(|test| test.name == "crash-images").unwrap();
     assert!(images.obstacle.why().contains("shared mapping"));
 }
+
+/// Returns a suite that selects `only`, and has reused this outcome for each measuring test.
+fn reusing(only: &str, repeat: u32, outcome: Option<Outcome>) -> StandardSuite {
+    let subject = subject(small("nodes: 3"), Given::default());
+    let mut suite = StandardSuite::new(subject, &[only.to_string()], repeat, None).unwrap();
+    let measuring = suite.names().into_iter().take(3);
+    suite.reused = measuring.filter_map(|test| Some((test, outcome?))).collect();
+    suite
+}
+
+fn due_names(suite: &StandardSuite) -> Vec<String> {
+    suite.due(&[], Seed(0)).tests.into_iter().map(|test| test.name).collect()
+}
+
+#[test]
+fn only_the_selected_tests_are_repeated_and_reused_measurements_do_not_run() {
+    assert_eq!(due_names(&reusing("pause", 2, None)), ["nothing-breaks"]);
+    assert_eq!(due_names(&reusing("nothing-breaks", 2, None)).len(), 2);
+
+    let measured = Some(passed(Resources::UNKNOWN));
+    assert_eq!(due_names(&reusing("pause", 2, measured)), ["pause-1", "pause-2"]);
+}
+
+#[test]
+fn we_measure_again_if_a_reused_measurement_rules_out_a_selected_test() {
+    let old = Some(passed(Resources { wall_clock: Use::Unused, ..Resources::UNKNOWN }));
+
+    assert!(reusing("pause", 1, old).take_doubtful(&[]).is_none());
+
+    let mut suite = reusing("clock-skew", 1, old);
+    assert!(due_names(&suite).is_empty());
+    assert!(suite.take_doubtful(&[]).is_some());
+    assert_eq!(due_names(&suite), ["nothing-breaks"]);
+}
+
+#[test]
+fn a_measurement_has_proved_wrong_if_it_changes_a_plan_beyond_noise() {
+    let suite = reusing("pause", 1, Some(passed(Resources::UNKNOWN)));
+    let misled = |seconds| {
+        let mut now = suite.reused.clone();
+        now.values_mut().for_each(|outcome| outcome.failover = Some(Time::from_secs(seconds)));
+        suite.misled_tests(&suite.reused, &now)
+    };
+
+    assert!(misled(3).is_empty());
+    assert_eq!(misled(5), ["pause"]);
+}
+
+#[test]
+fn every_test_in_the_order_by_value_exists() {
+    for cost in list::BY_VALUE.iter() {
+        assert!(TESTS.iter().any(|test| test.name == cost.test), "{}", cost.test);
+    }
+}

@@ -43,6 +43,33 @@ choose:
   begins-old: [false]
   upgrade: [null]
 
+# The order under `run --budget`: first the tests that can find the most for their time. A test's load `takes` about this
+# long, plus its `failovers` times E. The other tests follow, at the average in estimate.rs.
+by-value:
+  - { test: upgrade, takes: 6s, failovers: 8 }
+  - { test: power-failure, takes: 4s, failovers: 4 }
+  - { test: torn-writes, takes: 3s, failovers: 8 }
+  - { test: pause, takes: 2s, failovers: 5 }
+  - { test: restart, takes: 4s, failovers: 0 }
+  - { test: kill, takes: 4s, failovers: 0 }
+  - { test: outage, takes: 12s, failovers: 0 }
+  - { test: short-reign, takes: 3s, failovers: 26 }
+  - { test: walk, takes: 5s, failovers: 36 }
+  - { test: disk-errors, takes: 7s, failovers: 6 }
+  - { test: catch-up, takes: 9s, failovers: 5 }
+  - { test: sole-witness, takes: 6s, failovers: 18 }
+  - { test: bursts, takes: 4s, failovers: 6 }
+  - { test: clock-skew, takes: 5s, failovers: 8 }
+  - { test: transitions-crash, takes: 12s, failovers: 10 }
+  - { test: one-way-partition, takes: 5s, failovers: 6 }
+  - { test: lost-reply, takes: 35s, failovers: 0 }
+  - { test: long-partition, takes: 12s, failovers: 3 }
+  - { test: split-vote, takes: 2s, failovers: 26 }
+  - { test: interrupted-catch-up, takes: 14s, failovers: 10 }
+  - { test: silence, takes: 15s, failovers: 0 }
+  - { test: late-reply, takes: 22s, failovers: 0 }
+  - { test: partial-partition, takes: 2s, failovers: 4 }
+
 # What a node does rarely. The faults under `cause` bring a transition about, and `skip` accepts the names under `is`.
 #
 #   $subject    the node that goes through the transition

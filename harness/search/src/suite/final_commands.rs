@@ -12,6 +12,12 @@ use crate::campaign::FinishedRun;
 /// How much of a test's name we keep, so that the whole name has at most 64 characters.
 const NAME_MAX: usize = 54;
 
+/// Returns the name of the test's first run, if `run` is named like one of its later runs.
+pub(super) fn first_run(run: &str) -> Option<&str> {
+    let (first, number) = run.rsplit_once("-final-")?;
+    number.parse::<u32>().is_ok().then_some(first)
+}
+
 /// Returns a plan for each final command that a run passed over. A test that failed needs none.
 pub(super) fn remaining(run: &FinishedRun) -> Vec<PlannedRun> {
     let FinishedRun { plan, record, events, .. } = run;

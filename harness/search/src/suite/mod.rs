@@ -3,6 +3,8 @@
 //! For example, `splitbrain run` on three tests makes each of them a goal, and `schedule` hands them
 //! to the campaign. We rewrite `summary.json` as each run finishes.
 
+mod budget;
+pub mod earlier;
 mod final_commands;
 mod in_order;
 mod schedule;
@@ -11,7 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, FileHashes, SuitePlan, SuiteRecord, Waiver};
+use splitbrain_judge as judge;
+use splitbrain_record::{
+    Cause, FileHashes, Goal, RunResult, SuitePlan, SuiteRecord, Untested, Waiver,
+};
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::inputs;
@@ -28,13 +33,23 @@ use crate::{fingerprint, to_yaml};
 pub struct SuiteRun<'a> {
     /// The campaign that executes the tests.
     pub campaign: Campaign<'a>,
+    /// How long the suite may take.
+    pub budget: Option<Duration>,
     goals: SuitePlan,
 }
 
 impl<'a> SuiteRun<'a> {
-    /// Starts the suite that `log` describes, in the batch's directory.
+    /// Starts or resumes the suite that `log` describes, in the batch's directory.
     pub fn new(batch: Batch<'a>, log: Log) -> anyhow::Result<SuiteRun<'a>> {
-        Ok(SuiteRun { campaign: Campaign::new(batch, log)?, goals: SuitePlan::default() })
+        let mut campaign = Campaign::new(batch, log)?;
+        if campaign.batch.directory.summary().exists() {
+            let earlier = campaign.batch.directory.read_summary()?;
+            campaign.forget(&unfinished_runs(&campaign.log, &earlier))?;
+        }
+
+        let mut goals = SuitePlan::default();
+        campaign.records.iter().for_each(|run| goals.add_goal(Goal::test(&run.name)));
+        Ok(SuiteRun { campaign, budget: None, goals })
     }
 
     /// Executes a whole suite that has only these tests.
@@ -51,15 +66,31 @@ impl<'a> SuiteRun<'a> {
 
     /// Adds tests to the suite's goals, and executes those that have not run yet.
     pub fn run(&mut self, tests: &[PlannedRun], progress: Arc<dyn Progress>) -> anyhow::Result<()> {
-        let mut schedule = Schedule::new(None, tests, &mut self.goals, progress);
-        self.campaign.run(&mut schedule, Duration::MAX)
+        self.schedule(None, tests, progress).map(drop)
+    }
+
+    /// Executes the tests that are due, and returns the tests of crash images that found nothing to
+    /// test.
+    fn schedule(
+        &mut self,
+        standard: Option<&StandardSuite>,
+        own: &[PlannedRun],
+        progress: Arc<dyn Progress>,
+    ) -> anyhow::Result<Vec<Untested>> {
+        let mut schedule = Schedule::new(standard, own, self.budget, &mut self.goals, progress);
+        self.campaign.run(&mut schedule, self.budget.unwrap_or(Duration::MAX))?;
+        Ok(schedule.finish(&self.campaign))
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.campaign.batch.pool.signals.is_interrupted()
     }
 
     /// Executes the standard tests, and the suite's `own`. An obstacle to a standard test prevents a
     /// pass, unless it is `waived`.
     pub fn run_standard(
         &mut self,
-        standard: &StandardSuite,
+        standard: &mut StandardSuite,
         own: &[PlannedRun],
         waived: &[Waiver],
         progress: Arc<dyn Progress>,
@@ -68,21 +99,62 @@ impl<'a> SuiteRun<'a> {
         // The goals are incomplete until every standard test has become due.
         self.goals.add_gap(Cause::Interrupted, "the standard suite has not finished");
 
-        let mut schedule = Schedule::new(Some(standard), own, &mut self.goals, progress);
-        self.campaign.run(&mut schedule, Duration::MAX)?;
+        let mut untested = self.schedule(Some(standard), own, progress.clone())?;
+        if !self.is_interrupted()
+            && let Some(old) = standard.take_doubtful(&self.campaign.records)
+        {
+            progress
+                .expect_duration("The earlier measurements may be out of date. Measuring again.");
+            untested = self.schedule(Some(standard), &[], progress.clone())?;
 
-        let untested = schedule.into_untested();
-        if !self.campaign.batch.pool.signals.is_interrupted() {
-            self.goals.gaps.clear();
+            let misled = standard.misled_runs(&old, &self.campaign.records);
+            if !misled.is_empty() && !self.is_interrupted() {
+                let names = misled.join(", ");
+                progress.expect_duration(&format!("The new measurements do not confirm the plans of {names}, which no longer count."));
+                self.discard(&misled)?;
+                untested = self.schedule(Some(standard), &[], progress)?;
+            }
+        }
+
+        if !self.is_interrupted() {
+            self.goals.gaps.retain(|gap| gap.cause != Cause::Interrupted);
             standard.conclude(&self.campaign.records, &untested, waived, &mut self.goals);
         }
         Ok(())
+    }
+
+    /// Removes runs whose plans were wrong. Their tests become due again, if they still apply.
+    fn discard(&mut self, runs: &[String]) -> anyhow::Result<()> {
+        self.goals.goals.retain(|goal| !runs.contains(&goal.name));
+        self.campaign.forget(runs)?;
+        runs.iter().try_for_each(|run| self.campaign.runs.run(run).remove())
     }
 
     /// Saves and returns the final summary.
     pub fn conclude(&self) -> anyhow::Result<SuiteRecord> {
         self.campaign.batch.conclude(summary(&self.campaign, &self.goals))
     }
+}
+
+/// Returns the logged runs that a resumed suite must execute again, because an `earlier` session
+/// ended before their tests did. A failure always stands.
+fn unfinished_runs(log: &Log, earlier: &SuiteRecord) -> Vec<String> {
+    let is_unfinished = |name: &str| {
+        let record = earlier.runs.iter().find(|run| run.name == name);
+        let runs: Vec<_> = log.runs_of(name).collect();
+        record.is_none_or(|run| judge::was_overloaded(run) && runs.len() == 1)
+            || runs.last().is_some_and(|trial| trial.is_cut_short)
+    };
+
+    // A test's first run finds the final commands that its later runs execute.
+    let goals = earlier.plan.goals.iter().map(|goal| goal.name.as_str());
+    let all = goals.chain(earlier.plan.over_budget.iter().map(|test| test.name.as_str()));
+    let lacking: Vec<&str> =
+        all.filter(|name| is_unfinished(name)).filter_map(final_commands::first_run).collect();
+
+    let trials = log.trials.iter().filter(|trial| trial.result != RunResult::Fail);
+    let names = trials.map(|trial| trial.name.clone());
+    names.filter(|name| is_unfinished(name) || lacking.contains(&name.as_str())).collect()
 }
 
 /// Returns a suite's summary, with its runs in the order of its `goals`.
@@ -112,10 +184,14 @@ pub fn header(
     let plan = fingerprint(&(plans, standard.map(StandardSuite::fingerprint)));
     let mut header = Header::new(Kind::Run, "a suite".to_string(), plan, seed).with_part(part)?;
 
-    // Only `merge` compares the rest, and reading the files takes time.
-    if part.is_some() {
-        let files: FileHashes = tests.iter().flat_map(inputs::hash_test).collect();
-        header.identity.add_files("the tests", &files);
+    let files: FileHashes = tests.iter().flat_map(inputs::hash_test).collect();
+    header.identity.add_files("the tests", &files);
+
+    if part.is_none() {
+        // The plans leave out inline targets, for the sake of parts on other machines.
+        let targets: Vec<_> = tests.iter().map(|test| (&test.target, &test.control)).collect();
+        header.identity.add("description of the target", fingerprint(&targets));
+    } else {
         header.tests.extend(standard.into_iter().flat_map(StandardSuite::possible_runs));
         header.tests.extend(tests.iter().map(|test| test.name.clone()));
     }

@@ -6,7 +6,7 @@
 //! the first tests measure the failover.
 //!
 //! If a test was undecided only because the machine was overloaded, we repeat it once, on its own. We
-//! never repeat any other test, because a second try must not turn a failure into a pass.
+//! never repeat any other plan, because a second try must not turn a failure into a pass.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::suite::plan::PlannedRun;
 
+use super::budget::{self, Budget};
 use super::final_commands;
 use super::in_order::InOrder;
 use crate::campaign::log::Log;
@@ -44,6 +45,7 @@ pub(super) struct Schedule<'a> {
     /// The names of the runs that we have started, in order.
     started: Vec<String>,
     images: Images,
+    budget: Option<Budget>,
 
     goals: &'a mut SuitePlan,
     progress: Arc<dyn Progress>,
@@ -67,6 +69,7 @@ impl<'a> Schedule<'a> {
     pub(super) fn new(
         standard: Option<&'a StandardSuite>,
         own: &[PlannedRun],
+        budget: Option<Duration>,
         goals: &'a mut SuitePlan,
         progress: Arc<dyn Progress>,
     ) -> Self {
@@ -79,15 +82,37 @@ impl<'a> Schedule<'a> {
             incoming: own.to_vec(),
             started: Vec::new(),
             images: Images::default(),
+            budget: budget.map(Budget::new),
             goals,
             live: InOrder::new(progress.clone()),
             progress,
         }
     }
 
-    /// Returns the tests of crash images that found nothing to test.
-    pub(super) fn into_untested(self) -> Vec<Untested> {
+    /// Lists what the budget left out, and returns the tests of crash images that found nothing to
+    /// test.
+    pub(super) fn finish(self, campaign: &Campaign<'_>) -> Vec<Untested> {
+        if self.budget.is_none() || campaign.batch.pool.signals.is_interrupted() {
+            return self.images.untested;
+        }
+
+        // There was no time for a second attempt, so the first one is the test's run.
+        for test in self.tests.iter().filter(|test| needs_repetition(test, campaign)) {
+            let first = campaign.runs.run(&text::first_attempt(&test.name));
+            std::fs::rename(first.path(), campaign.runs.run(&test.name).path()).ok();
+        }
+
+        let records = &campaign.records;
+        let mut left_out = self.standard.map(|all| all.remaining_runs(records)).unwrap_or_default();
+        left_out.retain(|name| self.images.untested.iter().all(|test| test.name != *name));
+        left_out.extend(self.tests.iter().map(|test| test.name.clone()));
+        left_out.retain(|name| campaign.is_untried(name));
+        budget::conclude(&left_out, &self.started, records, self.goals);
         self.images.untested
+    }
+
+    fn fits(&self, test: &PlannedRun, campaign: &Campaign<'_>) -> bool {
+        self.budget.as_ref().is_none_or(|budget| budget.fits(test, campaign))
     }
 
     /// Plans the standard tests that the results so far allow.
@@ -100,7 +125,9 @@ impl<'a> Schedule<'a> {
 
         let mut due = standard.due(&settled, campaign.batch.origin.seed);
         due.tests.retain(|test| self.tests.iter().all(|known| known.name != test.name));
-        if !due.tests.is_empty() {
+        if let Some(budget) = &mut self.budget {
+            budget.priorities.extend(due.priorities);
+        } else if !due.tests.is_empty() {
             self.announce_estimate(standard, campaign);
         }
         self.incoming.extend(due.tests);
@@ -112,12 +139,8 @@ impl<'a> Schedule<'a> {
 
     /// Says how long the remaining standard tests will take, unless the user already knows.
     fn announce_estimate(&mut self, standard: &StandardSuite, campaign: &Campaign<'_>) {
-        let Campaign { batch, log, records, .. } = campaign;
-
-        // The baseline has no final restart, so the latest test is a better guide.
-        let Some(trial) = log.trials.last() else { return };
-        let Some(run) = records.iter().find(|run| run.name == trial.name) else { return };
-        let overhead = Duration::from_micros(trial.took.saturating_sub(run.load).0);
+        let Campaign { batch, records, .. } = campaign;
+        let Some(overhead) = campaign.overhead() else { return };
 
         let clusters =
             batch.jobs.map_or_else(|| batch.pool.expected_parallelism(), |jobs| jobs as usize);
@@ -139,7 +162,9 @@ impl<'a> Schedule<'a> {
 
         // Other tests wait for the measurements, and the suite's own tests come last.
         let standard = &self.standard_runs;
-        self.tests.sort_by_key(|test| (!measures(test), !standard.contains(&test.name)));
+        let rank = |test: &PlannedRun| Some(self.budget.as_ref()?.priorities.get(&test.name)?.rank);
+        self.tests
+            .sort_by_key(|test| (!measures(test), !standard.contains(&test.name), rank(test)));
         self.save(campaign)
     }
 
@@ -177,7 +202,9 @@ impl<'a> Schedule<'a> {
     /// Returns whether a test of crash images may begin. The measurements start first, because
     /// other tests wait for them. If the store's clusters must run alone, the images come last.
     fn may_begin_images(&self, campaign: &Campaign<'_>) -> bool {
-        if self.images.waiting.is_empty() || campaign.batch.pool.signals.is_interrupted() {
+        let Some(next) = self.images.waiting.front() else { return false };
+        let fits = |budget: &Budget| budget.has_time_for(ImageTest::longest(next), campaign);
+        if campaign.batch.pool.signals.is_interrupted() || !self.budget.as_ref().is_none_or(fits) {
             return false;
         }
 
@@ -193,6 +220,13 @@ impl<'a> Schedule<'a> {
         result: ImageResult,
         campaign: &mut Campaign<'_>,
     ) -> anyhow::Result<()> {
+        // The budget may have cut some images short, so only a failure counts after its end.
+        let has_failed =
+            matches!(&result, ImageResult::Run(record, _) if record.result == RunResult::Fail);
+        if !has_failed && self.budget.as_ref().is_some_and(|budget| budget.is_spent(campaign)) {
+            return Ok(());
+        }
+
         match result {
             ImageResult::Run(record, took) => {
                 self.progress.run_ends(&record, took);
@@ -218,11 +252,13 @@ impl<'a> Schedule<'a> {
     /// Returns the next test that can run beside others.
     fn next_beside(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
         // The baseline finds the store's rate, and other tests would lower it.
-        let awaits_baseline = self.standard.is_some() && !campaign.has_results();
+        let awaits_baseline =
+            !campaign.has_results() && self.tests.iter().any(PlannedRun::is_baseline);
         let can_start = |test: &&PlannedRun| {
             campaign.is_untried(&test.name)
                 && !campaign.batch.must_run_alone(test)
                 && (measures(test) || !awaits_baseline)
+                && self.fits(test, campaign)
         };
         self.tests.iter().find(can_start).map(proposal)
     }
@@ -231,10 +267,11 @@ impl<'a> Schedule<'a> {
     /// measurement, so its repetition doesn't wait for them.
     fn next_alone(&self, campaign: &Campaign<'_>) -> Option<&PlannedRun> {
         let is_untried = |test: &&PlannedRun| campaign.is_untried(&test.name);
-        let overloaded = || self.tests.iter().filter(|test| needs_repetition(test, campaign));
+        let fitting = || self.tests.iter().filter(|test| self.fits(test, campaign));
+        let overloaded = || fitting().filter(|test| needs_repetition(test, campaign));
 
         let measurement = overloaded().find(|test| measures(test));
-        measurement.or_else(|| self.tests.iter().find(is_untried)).or_else(|| overloaded().next())
+        measurement.or_else(|| fitting().find(is_untried)).or_else(|| overloaded().next())
     }
 
     /// Returns whether a test that needs the machine to itself is in progress.
@@ -281,6 +318,11 @@ impl Strategy for Schedule<'_> {
             return test.starting(job);
         }
 
+        // An earlier session, or a plan with wrong measurements, may have left files here.
+        if job.directory.path().exists() {
+            job.directory.remove().unwrap_or_else(|error| tracing::error!("{error:#}"));
+        }
+
         let turn = self.started.len();
         self.started.push(job.plan.name.clone());
 
@@ -304,13 +346,16 @@ impl Strategy for Schedule<'_> {
     }
 
     fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
-        self.has_new_measurement |= measures(&run.plan);
+        if let Some(standard) = self.standard.filter(|_| measures(&run.plan)) {
+            self.has_new_measurement = true;
+            run.trial.standard = Some(standard.outcome(&run.record));
+        }
         self.incoming.extend(final_commands::remaining(run));
         Files::Keep
     }
 
     fn logs_unfinished_runs(&self, batch: &Batch<'_>) -> bool {
-        !batch.fail_fast
+        !batch.fail_fast && batch.pool.signals.is_interrupted()
     }
 
     fn replaces_runs(&self) -> bool {
@@ -334,7 +379,9 @@ impl Strategy for Schedule<'_> {
             self.progress.run_deferred(record);
         } else {
             self.progress.run_ends(record, trial.took);
-            campaign.batch.stop_if_failed(record);
+            if !self.standard.is_some_and(|standard| standard.casts_doubt(record)) {
+                campaign.batch.stop_if_failed(record);
+            }
         }
         self.live.finish(turn);
 

@@ -16,14 +16,24 @@ use splitbrain_record::{
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 
-/// Adds a paragraph for each guarantee, or nothing if `suite` has no standard tests.
+/// Adds a paragraph for each guarantee of the standard suite, and the tests that exceeded the budget.
 pub(crate) fn scope(doc: &mut Document, suite: &SuiteRecord) {
+    let over_budget = &suite.plan.over_budget;
+    if let [only] = &suite.plan.standard[..] {
+        return paragraph(doc, only, over_budget);
+    }
+
     for scope in &suite.plan.standard {
-        paragraph(doc, scope);
+        paragraph(doc, scope, &[]);
+    }
+    if !over_budget.is_empty() {
+        doc.gap();
+        doc.item("", "Not tested:");
+        untested(doc, over_budget);
     }
 }
 
-fn paragraph(doc: &mut Document, scope: &StandardScope) {
+fn paragraph(doc: &mut Document, scope: &StandardScope, over_budget: &[Untested]) {
     doc.gap();
     doc.items("", scope.guarantee.iter().map(|name| format!("Guarantee {name}:")));
     if let Some(result) = scope.stopped_by {
@@ -35,9 +45,10 @@ fn paragraph(doc: &mut Document, scope: &StandardScope) {
     sentences.extend(scope.failover.clone());
     doc.item("", &sentences.join(" "));
 
-    if !scope.untested.is_empty() {
+    let left_out = [over_budget, &scope.untested].concat();
+    if !left_out.is_empty() {
         doc.item("", "Not tested:");
-        untested(doc, &scope.untested);
+        untested(doc, &left_out);
     }
 }
 

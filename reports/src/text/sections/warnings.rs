@@ -17,12 +17,16 @@ pub(crate) fn all(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Vec<String> {
     let runs: Vec<_> = suite.runs.iter().flat_map(RunRecord::workloads).collect();
     let mut warnings = Vec::new();
 
-    if runs.iter().all(|run| words::faults_seen(run).0 == 0) {
+    let had_faults = runs.iter().any(|run| words::faults_seen(run).0 > 0);
+    if !had_faults {
         let advice = if suite.plan.standard.is_empty() { " Add `faults` to a test." } else { "" };
         warnings.push(format!("the store was not tested under faults.{advice}"));
     }
     warnings.extend(remarks(suite));
-    warnings.extend(absent_bugs(&runs));
+    // A bug may need a fault that did not run.
+    if had_faults && suite.plan.over_budget.is_empty() {
+        warnings.extend(absent_bugs(&runs));
+    }
     warnings.extend(runs.iter().find_map(|run| unread_member(run)));
     warnings.extend(runs.iter().find_map(|run| close_gate(run)));
     warnings.extend(
