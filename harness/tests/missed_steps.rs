@@ -1,5 +1,9 @@
 //! Tests that steps are repeated if they miss, and given up on a dead cluster.
 
+use std::fs;
+
+use splitbrain_record::SuiteRecord;
+
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
 fn with_steps(steps: &str) -> Toy {
@@ -19,6 +23,18 @@ fn telling_of_restart(steps: &str) -> Toy {
 fn a_step_that_misses_is_tried_again_after_the_others() {
     let kill = "{ faults: [{ kill: { node: n1, for: 500ms } }] }";
     telling_of_restart(&format!("[{PAUSE_AFTER_RECOVERY}, {kill}]")).ends(PASS, &["attempt 2"]);
+}
+
+#[test]
+fn the_first_step_waits_for_an_acknowledged_write() {
+    let kill = "{ faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }] }";
+    let directory = tempfile::tempdir().unwrap();
+    with_steps(&format!("[{kill}]")).flaw("slow-start=4").ends_in(&directory, PASS, &[]);
+
+    let summary = fs::read_to_string(directory.path().join("runs/latest/summary.json")).unwrap();
+    let suite: SuiteRecord = serde_json::from_str(&summary).unwrap();
+    let [fault] = &suite.runs[0].faults[..] else { panic!("the step was repeated") };
+    assert!(fault.requested.unwrap().0 >= 4_000_000, "{fault:?}");
 }
 
 #[test]

@@ -23,7 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use futures_util::future::join_all;
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Shared, join_all};
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -122,6 +123,16 @@ impl Injector {
 
     /// Starts executing `plan`. Its times count from now.
     pub fn start(self, plan: &FaultPlan) -> Injection {
+        self.start_with_warm_up(plan, async {})
+    }
+
+    /// Like [`Injector::start`], but the first step's `at` lasts at least until `warm_up` is over.
+    /// A step without an `at` is meant to hit the very start of the load, so it doesn't wait.
+    pub fn start_with_warm_up(
+        self,
+        plan: &FaultPlan,
+        warm_up: impl Future<Output = ()> + Send + 'static,
+    ) -> Injection {
         let shared = Arc::new(SharedState {
             began: self.clock.now(),
             reservations: Arc::default(),
@@ -141,11 +152,16 @@ impl Injector {
         };
         let mut previous = None;
         let mut sequence = Sequence::default();
+        let mut warm_up = Some(warm_up.boxed().shared());
         for (index, fault) in plan.faults.iter().cloned().enumerate() {
             let before = plan.faults[..index].last().filter(|before| before.step == fault.step);
             let watches_previous = before.is_some_and(|before| fault.watches(before));
             let place = fault.step.map(|step| sequence.push(step, watches_previous));
             let mut turn = Turn { place, ..Turn::default() };
+            if fault.step.is_some() {
+                let has_delay = !fault.start.earliest().duration().is_zero();
+                turn.warm_up = warm_up.take().filter(|_| has_delay);
+            }
             // Faults with a fixed time start in plan order: each waits until the previous one has
             // `passed` its turn. Conditional faults are left out, as their condition may never
             // hold.
@@ -257,6 +273,8 @@ struct Turn {
     passed: watch::Sender<bool>,
     /// The fault's place in the steps, until it has ended.
     place: Option<Place>,
+    /// What the first fault in the steps waits for, after its `at`.
+    warm_up: Option<Shared<BoxFuture<'static, ()>>>,
 }
 
 impl Turn {

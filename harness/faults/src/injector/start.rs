@@ -36,6 +36,9 @@ impl FaultTask {
     ) -> Result<ResolvedFault, SkipReason> {
         let earliest = self.await_place().await? + self.fault.start.earliest().duration();
         self.unless_load_ends(tokio::time::sleep_until(earliest)).await?;
+        if let Some(warm_up) = self.turn.warm_up.take() {
+            self.unless_load_ends(warm_up).await?;
+        }
 
         match self.fault.start.clone() {
             Start::At(_) => {

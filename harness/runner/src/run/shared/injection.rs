@@ -6,23 +6,48 @@ use splitbrain_faults::schedule::FaultPlan;
 use splitbrain_faults::{Injection, Injector};
 use splitbrain_record::{Event, FaultRecord, Phase};
 use splitbrain_testbed::events::EventLog;
+use tokio::time::{Instant, timeout_at};
 
 use crate::run::shared::context::CleanupState;
 use crate::run::shared::context::Run;
+use crate::run::shared::demands::settle_timeout;
 use crate::suite::plan::PlannedRun;
 
 /// Starts injecting the load's faults.
 pub(crate) fn inject(run: &Run<'_>) -> Injection {
     let mut plan = run.plan.fault_plan();
     plan.faults.retain(|fault| !fault.start.is_in_first_start());
-    inject_plan(run, &plan)
+    injector(run).start_with_warm_up(&plan, first_writes(run))
+}
+
+/// Returns a future that ends once each workload has an acknowledged write, since a fault can't
+/// lose data before that. It gives up early enough to leave most of the load for the faults.
+fn first_writes(run: &Run<'_>) -> impl Future<Output = ()> + use<> {
+    // A crash image has no load, and a user's command may not end before the load does.
+    let has_load = run.plan.image().is_none();
+    let loads = run.loads.iter().filter(|load| has_load && load.has_history());
+    let pools: Vec<_> = loads.map(|load| load.workload().clients.clone()).collect();
+
+    let limit = settle_timeout(&run.target).min(run.plan.duration.duration() / 4);
+    let deadline = Instant::now() + limit;
+    async move {
+        for clients in pools {
+            let mut writes = clients.acknowledgements.subscribe();
+            let first = writes.wait_for(|()| clients.recorder.acknowledged(None) > 0);
+            timeout_at(deadline, first).await.ok();
+        }
+    }
 }
 
 /// Starts injecting the faults in `plan`, whose times are relative to now.
 pub(crate) fn inject_plan(run: &Run<'_>, plan: &FaultPlan) -> Injection {
+    injector(run).start(plan)
+}
+
+fn injector(run: &Run<'_>) -> Injector {
     let clients = &run.observed().clients;
     let recorder = clients.recorder.clone();
-    let injector = Injector {
+    Injector {
         testbed: run.cluster.clone(),
         status: run.cluster.status(),
         parent: None,
@@ -31,8 +56,7 @@ pub(crate) fn inject_plan(run: &Run<'_>, plan: &FaultPlan) -> Injection {
         requests: Default::default(),
         events: run.events.clone(),
         clock: run.clock,
-    };
-    injector.start(plan)
+    }
 }
 
 pub(crate) fn begin_heal(events: &EventLog) {
