@@ -3,7 +3,12 @@
 //! For example, a batch that writes `a` and `b` times out. If a final read finds `a`, and a later
 //! one finds no `b`, the batch is torn. In the other order those reads prove nothing, because the
 //! batch may have taken effect between them. The audit then reads both keys again.
+//!
+//! Reads during the load can show the same, even if the batch is whole in the end. But a stale
+//! replica also misses `b` after another one has shown `a`, so those reads only count in a history
+//! without stale reads. The checker of transactions reports a cycle in either case.
 
+use std::cmp::min_by_key;
 use std::collections::BTreeSet;
 
 use rustc_hash::FxHashMap;
@@ -42,12 +47,17 @@ struct Tear<'h> {
 /// the final reads leave one in doubt.
 pub(crate) fn check(history: &History) -> Judgement {
     let reads = Reads::new(history);
+    let sightings = Sightings::new(history);
     let mut findings = Findings::new();
     let mut doubt = None;
     let mut count = 0;
     for (batch, steps) in batches(history) {
         count += 1;
-        match reads.state(steps) {
+        let state = match reads.state(steps) {
+            torn @ State::Torn(_) => torn,
+            other => sightings.tear(steps).map_or(other, State::Torn),
+        };
+        match state {
             State::Whole => {}
             State::Torn(tear) => {
                 findings.add(AnomalyKind::TornBatch, batch.id, Rank::operations(3), tear);
@@ -138,12 +148,67 @@ impl<'h> Reads<'h> {
     }
 }
 
+/// When each key was first found and last missed, by ordinary reads in any phase.
+#[derive(Default)]
+struct Sightings<'h> {
+    first_found: FxHashMap<(&'h Key, Value), &'h Operation>,
+    last_missed: FxHashMap<&'h Key, &'h Operation>,
+}
+
+impl<'h> Sightings<'h> {
+    /// Returns no sightings if any key was missed after it was known to exist.
+    fn new(history: &'h History) -> Self {
+        let mut sightings = Sightings::default();
+        for read in history.operations.iter().filter(|read| !read.op.is_local()) {
+            match read.reply() {
+                Some(&Reply::Read(Some(value))) => {
+                    let first = sightings.first_found.entry((read.op.key(), value)).or_insert(read);
+                    *first = min_by_key(*first, read, |read| end(read));
+                }
+                // The operations are in the order of their invocations.
+                Some(Reply::Read(None)) => _ = sightings.last_missed.insert(read.op.key(), read),
+                _ => {}
+            }
+        }
+
+        if sightings.has_stale_read(history) { Sightings::default() } else { sightings }
+    }
+
+    fn has_stale_read(&self, history: &History) -> bool {
+        let is_missed_after = |key: &Key, proof: &Operation| {
+            self.last_missed.get(key).is_some_and(|missed| end(proof) < begin(missed))
+        };
+        let mut acknowledged = batches(history).filter(|(batch, _)| batch.reply().is_some());
+
+        self.first_found.iter().any(|((key, _), found)| is_missed_after(key, found))
+            || acknowledged
+                .any(|(batch, steps)| steps.iter().any(|step| is_missed_after(step.key(), batch)))
+    }
+
+    fn tear(&self, steps: &'h [Step]) -> Option<Tear<'h>> {
+        let finders = steps.iter().filter_map(|step| match step {
+            Step::Write(key, value) => self.first_found.get(&(key, *value)).copied(),
+            _ => None,
+        });
+        let misses = steps.iter().filter_map(|step| self.last_missed.get(step.key()).copied());
+
+        let found = finders.min_by_key(|read| end(read))?;
+        let missed = misses.max_by_key(|read| begin(read))?;
+        (end(found) < begin(missed)).then_some(Tear { found, missed })
+    }
+}
+
 fn explain(history: &History, candidate: &Candidate<Tear<'_>>) -> Anomaly {
     let Tear { found, missed } = candidate.proof;
+    let (when, result) = if found.is_final() {
+        ("At the end", "took effect")
+    } else {
+        ("During the load", "was visible")
+    };
     let sentences = vec![
         format!("{}.", explanation::operation(history.operation(candidate.culprit))),
         format!(
-            "At the end {}, and then {}: only a part of the batch took effect.",
+            "{when} {}, and then {}: only a part of the batch {result}.",
             explanation::saw(found),
             explanation::saw(missed)
         ),
