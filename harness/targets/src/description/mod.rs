@@ -188,7 +188,7 @@ impl Description {
 
     /// Returns `name`, falling back to the node program's name.
     pub fn name(&self) -> String {
-        let program = || program_name::in_command(self.node_commands().next()?);
+        let program = || program_name::in_command(self.node_commands().next()?, &self.general.set);
         let name = self.general.name.clone().or_else(program);
         name.unwrap_or_else(|| "cluster".to_string())
     }

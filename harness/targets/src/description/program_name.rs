@@ -3,8 +3,10 @@
 //! For example, `sh -c 'cd {data} && exec python3 -u kv.py'` starts `kv.py`. The name only appears
 //! in reports.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::general::Setting;
 use crate::template;
 
 /// Programs that run another program or a script, without their version suffix.
@@ -23,7 +25,7 @@ pub fn is_launcher(program: &Path) -> bool {
 }
 
 /// Returns the file name of the program or script that a command line runs.
-pub(super) fn in_command(line: &str) -> Option<String> {
+pub(super) fn in_command(line: &str, settings: &BTreeMap<String, Setting>) -> Option<String> {
     // The words of a script count too.
     let split = template::words::split(line)?;
     let mut words: Vec<&str> = Vec::new();
@@ -46,6 +48,8 @@ pub(super) fn in_command(line: &str) -> Option<String> {
             continue;
         }
 
+        let word = default_of(word, settings).unwrap_or(word);
+
         // A path with special characters is written as a placeholder.
         let decoded = template::names(word).into_iter().next().and_then(template::path);
         let program = Path::new(decoded.as_deref().unwrap_or(word));
@@ -55,6 +59,14 @@ pub(super) fn in_command(line: &str) -> Option<String> {
         }
     }
     None
+}
+
+/// If a word is a setting, such as `{program}`, returns its default. If that names no file, returns
+/// the setting's name.
+fn default_of<'a>(word: &str, settings: &'a BTreeMap<String, Setting>) -> Option<&'a str> {
+    let (name, setting) = settings.get_key_value(word.strip_prefix('{')?.strip_suffix('}')?)?;
+    let names_file = !setting.default.is_empty() && !setting.default.contains('$');
+    Some(if names_file { &setting.default } else { name })
 }
 
 #[cfg(test)]
@@ -73,7 +85,16 @@ mod tests {
             ("python3 \\\n  'my kv.py'", "my kv.py"),
             ("java -Xmx1g -jar kv.jar", "kv.jar"),
         ] {
-            assert_eq!(in_command(line).as_deref(), Some(name), "{line}");
+            assert_eq!(in_command(line, &BTreeMap::new()).as_deref(), Some(name), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_program_in_a_setting_is_named_after_its_default() {
+        for (default, name) in [("target/debug/kv", "kv"), ("", "server"), ("${KV}", "server")] {
+            let setting = Setting { default: default.to_string(), ..Setting::default() };
+            let settings = BTreeMap::from([("server".to_string(), setting)]);
+            assert_eq!(in_command("{server} start", &settings).as_deref(), Some(name));
         }
     }
 }
