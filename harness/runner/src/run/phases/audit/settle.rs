@@ -192,7 +192,7 @@ async fn unsettled(
         }
     }
     let rivals = if has_one_leader(target) { rival_leaders(&status) } else { None };
-    never_settled(lagging, rivals)
+    never_settled(lagging, rivals, &status)
 }
 
 /// Names the nodes that all claim to lead one group. We can't tell which of them is stuck.
@@ -240,14 +240,50 @@ fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
 
 /// Builds the result from the lagging nodes and the reason for each. If several nodes claim to lead,
 /// we report that instead, because we can't tell which one the others should follow.
-fn never_settled(nodes: Vec<(NodeId, String)>, rivals: Option<String>) -> Settling {
+fn never_settled(
+    nodes: Vec<(NodeId, String)>,
+    rivals: Option<String>,
+    status: &ClusterStatus,
+) -> Settling {
     let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
     let why = if let Some(rivals) = rivals {
         rivals
     } else if reasons.is_empty() {
-        "the nodes did not agree on one leader".to_string()
+        why_unsteady(status)
     } else {
         reasons.join(", ")
     };
     Settling::Never { behind: nodes.into_iter().map(|(node, _)| node).collect(), why }
+}
+
+/// Explains why a cluster never settled, although no node is behind in its last `status`.
+fn why_unsteady(status: &ClusterStatus) -> String {
+    let has_leader = status.groups().into_iter().any(|group| status.leader(group).is_some());
+    match status.nodes().collect::<Vec<_>>()[..] {
+        [only] if has_leader => format!("{only} did not keep responding as the leader"),
+        [only] => format!("{only} did not keep responding"),
+        _ if has_leader => "the nodes did not agree on one leader".to_string(),
+        _ => "the nodes did not all keep responding".to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::Role;
+    use splitbrain_targets::Replica;
+
+    use super::*;
+
+    #[test]
+    fn only_several_nodes_with_a_leader_can_disagree_on_it() {
+        let why = |nodes, role| {
+            let replicas = NodeId::first(nodes).map(|node| (node, Some(Replica::new(role))));
+            why_unsteady(&replicas.collect())
+        };
+
+        assert_eq!(why(1, Role::Up), "n1 did not keep responding");
+        assert_eq!(why(3, Role::Up), "the nodes did not all keep responding");
+        assert_eq!(why(1, Role::Leader), "n1 did not keep responding as the leader");
+        assert_eq!(why(3, Role::Leader), "the nodes did not agree on one leader");
+    }
 }
