@@ -21,11 +21,20 @@ pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
 
     let mut all: Vec<_> = consistent(&verified).into_iter().collect();
     all.extend(durable(&verified));
-    all.extend(with_share("all replicas ended with the same data", runs, has_equal_replicas));
+    if !runs.iter().any(|run| may_have_diverged(run)) {
+        all.extend(where_checked(
+            "all replicas ended with the same data",
+            runs,
+            has_equal_replicas,
+        ));
+    }
+
     let with_faults: Vec<&RunRecord> =
         runs.iter().copied().filter(|run| !run.faults.is_empty()).collect();
     let served = "the cluster served requests again after the faults";
-    all.extend(with_share(served, &with_faults, is_serving));
+    if !with_faults.iter().any(|run| is_unmet(run, &CheckName::Serving)) {
+        all.extend(where_checked(served, &with_faults, is_serving));
+    }
 
     all.extend(gates(runs));
 
@@ -124,6 +133,20 @@ fn durable(runs: &[&RunRecord]) -> Option<String> {
     })
 }
 
+/// Returns whether a check applied to a run, but did not hold. The run may still pass, as with a
+/// known bug, but then no other run can earn that guarantee its check mark.
+fn is_unmet(run: &RunRecord, name: &CheckName) -> bool {
+    let mut checks = run.checks.iter().filter(|check| check.name == *name);
+    checks.any(|check| {
+        !check.outcome.is_held() && !matches!(check.outcome, Outcome::NotApplicable(_))
+    })
+}
+
+fn may_have_diverged(run: &RunRecord) -> bool {
+    let mut compared = run.judgements.iter().filter(|found| found.checker == agreement::NAME);
+    is_unmet(run, &CheckName::Replicas) || compared.any(|found| found.verdict == Verdict::Fail)
+}
+
 fn has_equal_replicas(run: &RunRecord) -> bool {
     run.has_held(&CheckName::Replicas)
         && passed(run).any(|judgement| judgement.checker == agreement::NAME)
@@ -141,6 +164,16 @@ fn not_checked(run: &RunRecord) -> Vec<String> {
         matches!(check.outcome, Outcome::NotApplicable(_)) || check.name == CheckName::Network
     });
     limits.map(|check| format!("{} ({})", check.name, check.outcome.text())).collect()
+}
+
+/// Returns a guarantee that no run broke, and says so if only some runs could check it.
+fn where_checked(
+    guarantee: &str,
+    runs: &[&RunRecord],
+    held: fn(&RunRecord) -> bool,
+) -> Option<String> {
+    let suffix = if runs.iter().all(|run| held(run)) { "" } else { ", as checked" };
+    with_share(&format!("{guarantee}{suffix}"), runs, held)
 }
 
 /// Returns `subject` if it applies to any run. If it doesn't apply to all runs, adds how many it
@@ -164,4 +197,29 @@ fn with_share(
 fn distinct(items: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     items.filter(|item| seen.insert(item.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::samples;
+
+    #[test]
+    fn a_guarantee_that_one_run_broke_gets_no_check_mark() {
+        let with_serving = |outcome| {
+            let mut run = samples::lost_write_on_raft().0.runs.remove(0);
+            let (name, rule) = (CheckName::Serving, String::new());
+            run.checks = vec![Check { name, rule, outcome, measurement: None, excuse: None }];
+            run
+        };
+        let held = with_serving(Outcome::Held(String::new()));
+        let beside = |other| {
+            let lines = guarantees(&[&held, &with_serving(other)]);
+            lines.into_iter().find(|line| line.contains("served"))
+        };
+
+        assert_eq!(beside(Outcome::broken("a known bug")), None);
+        let partly = beside(Outcome::NotApplicable(String::new())).unwrap();
+        assert!(partly.ends_with("after the faults, as checked in 1 of 2 tests"), "{partly}");
+    }
 }
