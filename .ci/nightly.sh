@@ -28,7 +28,7 @@ list_parts() {
   local file store
   seq --format long-tests-%g "$long_test_parts"
   printf '%s\n' "${!test_parts[@]}" "${!kubernetes_parts[@]}" | sort
-  printf '%s\n' release packages random-cases simulations other-workspaces replication-models examples connection-strings matrix
+  printf '%s\n' release packages random-cases simulations other-workspaces replication-models examples test-runners connection-strings matrix
 
   for file in workloads/stores/*/ci.txt; do
     store=$(basename "$(dirname "$file")")
@@ -189,6 +189,25 @@ run_examples() {
   step 5m "two-phase commit" try_example two-phase-commit decisions-on-disk decisions-in-memory 'reached only one bank'
   step 5m "service discovery" try_example service-discovery correct skips-ahead 'n1 sees'
   step 5m "client library" try_example client-library no-retries default-retries 'phantom value'
+}
+
+# Runs the gate from a copy of an example project. It must pass, and then fail once a sync is removed.
+try_test_runner() ( # example, the store's source file, test command...
+  cp -r "workloads/examples/$1" "$SPLITBRAIN_CI_JOB" && cd "$SPLITBRAIN_CI_JOB/$1" || exit
+  PATH=$(dirname "$SPLITBRAIN"):$PATH
+  "${@:3}" || exit
+
+  sed -i -e 's|File::.* // Without this sync.*|Ok(())|' -e '/Without this sync/d' "$2"
+  ! "${@:3}" && grep -q 'acknowledged writes\? lost' runs/latest/report.txt
+)
+export -f try_test_runner
+
+run_test_runners() {
+  compile build || return
+  install_packages go=golang-go
+
+  step 10m "cargo test" try_test_runner cargo-test src/main.rs cargo test
+  step 10m "go test" try_test_runner go-test main.go go test -tags=splitbrain -count=1 -timeout=0 -v
 }
 
 run_connection_strings() {

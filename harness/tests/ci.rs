@@ -395,3 +395,20 @@ fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     assert_eq!(code, 3, "{log}");
     assert!(log.contains("r3"), "{log}");
 }
+
+/// The nightly part `test-runners` runs these projects, with a correct store and a broken one.
+#[test]
+fn the_page_shows_the_tests_of_the_example_projects() {
+    let page = include_str!("../../docs/guides/ci.md");
+    let rust = include_str!("../../workloads/examples/cargo-test/tests/splitbrain.rs");
+    let go = include_str!("../../workloads/examples/go-test/splitbrain_test.go");
+    for (language, test) in [("rust", rust), ("go", go)] {
+        assert!(page.contains(&format!("```{language}\n{test}```")), "the {language} test differs");
+    }
+
+    let suite = include_str!("../../workloads/examples/cargo-test/splitbrain.yaml");
+    assert_eq!(example("{program}"), serde_yaml::from_str::<Value>(suite).unwrap());
+
+    let command = page.lines().find(|line| line.starts_with("go test")).unwrap();
+    assert!(include_str!("../../.ci/nightly.sh").contains(command), "{command}");
+}

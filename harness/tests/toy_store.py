@@ -223,7 +223,8 @@ def serve(kind, request):
             return 503, {"error": "outage"}
     # slow-start=SECONDS: refuses the load's writes to registers for this long.
     if "slow-start" in FLAWS and is_write and not WAS_RESTARTED and re.match(r"r\d", request["key"]):
-        if time.monotonic() - began.setdefault("writes", time.monotonic()) < float(FLAWS["slow-start"]):
+        elapsed = time.monotonic() - began.setdefault("writes", time.monotonic())
+        if elapsed < float(FLAWS["slow-start"]):
             return 503, {"error": "warming-up"}
     # starve-harness=SECONDS: stops the harness once, as an overloaded machine would.
     if "starve-harness" in FLAWS and is_write and is_hit:
