@@ -22,7 +22,7 @@ use crate::program;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The terminal size.
-const ROWS: NonZeroU16 = NonZeroU16::new(30).unwrap();
+const ROWS: NonZeroU16 = NonZeroU16::new(38).unwrap();
 const COLUMNS: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
 /// Opens a pseudo-terminal, and returns the user's end and the program's end.

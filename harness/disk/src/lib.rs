@@ -31,6 +31,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 
+pub mod damage;
 mod extents;
 mod faulty;
 mod file_id;

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io;
+use std::ops::Range;
 
 use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
@@ -49,6 +50,8 @@ struct Survivors {
     truncated_to: u64,
     /// The only page that loses anything, if the loss singles one out.
     lost_page: Option<u64>,
+    /// The ranges whose writes did not survive. They may overlap.
+    lost: Vec<Range<u64>>,
 }
 
 impl Rollback {
@@ -84,13 +87,14 @@ impl Rollback {
         }
     }
 
-    /// Undoes the lost changes to a file that this crash affects.
+    /// Undoes the lost changes to a file that this crash affects. Returns the ranges whose writes
+    /// were lost.
     pub(super) fn undo_file(
         &mut self,
         pending: &Pending,
         id: FileId,
         file: &mut impl Contents,
-    ) -> io::Result<()> {
+    ) -> io::Result<Vec<Range<u64>>> {
         let pages = pending.writes(id).map(|write| write.at / PAGE);
         let lost_page = match self.loss {
             Loss::File(_, FileLoss::FirstPage) => pages.min(),
@@ -103,6 +107,7 @@ impl Rollback {
             has_length: false,
             truncated_to: u64::MAX,
             lost_page,
+            lost: Vec::new(),
         };
 
         for (number, change) in pending.changes(id).iter().rev() {
@@ -113,7 +118,11 @@ impl Rollback {
                     survivors.has_length |= is_logged && self.keeps_growth();
                     if !survivors.has_length {
                         let written_back = lost_page.unwrap_or(0) * PAGE;
-                        file.resize(file.length()?.min(written_back.max(*length)))?;
+                        let tail = written_back.max(*length)..file.length()?;
+                        if !tail.is_empty() {
+                            file.resize(tail.start)?;
+                            survivors.lost.push(tail);
+                        }
                     }
                 }
                 FileChange::Resize { to, .. } if is_logged => {
@@ -133,7 +142,7 @@ impl Rollback {
                 }
             }
         }
-        Ok(())
+        Ok(survivors.lost)
     }
 
     fn keeps_growth(&mut self) -> bool {
@@ -179,7 +188,9 @@ impl Rollback {
 
             let from = write.at.max(sector * SECTOR);
             let to = end.min((sector + 1) * SECTOR);
-            self.lost_bytes += put_back(file, from, to, &write.before[index(from)..index(to)])?;
+            let changed = put_back(file, from, to, &write.before[index(from)..index(to)])?;
+            self.lost_bytes += changed;
+            survivors.lost.extend((changed > 0).then_some(from..to));
         }
         Ok(())
     }

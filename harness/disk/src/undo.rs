@@ -1,6 +1,6 @@
 //! Simulates a power failure on a real directory, by applying a [`Rollback`] to its files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::io;
@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use rustix::fs::{XattrFlags, fremovexattr, fsetxattr};
 use rustix::io::Errno;
 
+use super::damage::Losses;
 use super::file_id::FileId;
 use super::if_found;
 use super::journal::Journal;
@@ -25,7 +26,7 @@ pub(super) struct Damage {
     /// The number of bytes rolled back.
     pub(super) bytes: u64,
     /// The files that lost bytes or their name, relative to the data directory.
-    pub(super) files: BTreeSet<PathBuf>,
+    pub(super) files: Losses,
     /// The directory changes that were undone.
     pub(super) names: u64,
     /// The sectors whose last unsynced write survived.
@@ -49,11 +50,11 @@ pub(super) fn undo(journal: &mut Journal, loss: Loss) -> Result<Damage> {
         files.into_iter().map(|(file, path)| (path, file)).collect::<BTreeMap<_, _>>()
     {
         let lost_before = rollback.lost_bytes;
-        open(journal.data(), &path)
+        let ranges = open(journal.data(), &path)
             .and_then(|mut real| rollback.undo_file(journal.pending(), file, &mut real))
             .with_context(|| format!("cannot undo the changes of {}", path.display()))?;
         if rollback.lost_bytes > lost_before {
-            damage.files.insert(path);
+            damage.files.insert(path, ranges);
         }
     }
 
@@ -111,7 +112,7 @@ fn undo_names(rollback: &Rollback, journal: &mut Journal) -> io::Result<Damage> 
         if let DirectoryChange::Created { path } | DirectoryChange::Renamed { to: path, .. } =
             change
         {
-            damage.files.insert(journal.relative(path.as_ref())?.into());
+            damage.files.insert(journal.relative(path.as_ref())?.into(), Vec::new());
         }
     }
     Ok(damage)

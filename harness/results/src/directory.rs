@@ -14,6 +14,7 @@
 //!     commands/00001-first_setup.py/  scratch/   files from the user's own workload
 //!     nodes/n1/{stdout.log,stderr.log,data/}
 //!     nodes/n1/frozen/                           if the run was stopped early
+//!     nodes/n1/damaged-1/                        the files that a disk fault damaged
 //!     nodes/n4/                                  the same files for a sidecar or service,
 //!     nodes/sentinel-1 -> n4                     also linked by name
 //!     recording/n1.changes                       file operations, if this run is used for crash images
@@ -32,6 +33,7 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use chrono::NaiveDateTime;
+use splitbrain_disk::damage::COPIES;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::RunRecord;
 
@@ -51,6 +53,8 @@ pub(crate) const IMAGE: &str = "image";
 pub(crate) const RECORDING: &str = "recording";
 /// A data snapshot, taken when a run is stopped early.
 const FROZEN: &str = "frozen";
+/// How the directories with copies of damaged files begin. A number follows.
+pub(crate) const DAMAGED: &str = "damaged-";
 /// The control and counter files for a node's file layer.
 pub(crate) const DISK: &str = "disk";
 
@@ -424,6 +428,7 @@ impl RunDirectory {
     ) -> io::Result<()> {
         let is_ours = |name: &OsStr| {
             [DATA, DISK, FROZEN, ASSERTIONS].iter().chain(&LOGS).any(|ours| name == *ours)
+                || name.to_string_lossy().starts_with(DAMAGED)
         };
         let is_wanted = |name: &OsStr, file: &fs::Metadata| {
             !is_ours(name) && file.created().or(file.modified()).is_ok_and(|created| created < time)
@@ -491,6 +496,10 @@ fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
         let node = Path::new(NODES).join(node);
         let inner = run.dir(&node)?.subdirectories()?.into_iter();
         all.extend(inner.filter(|name| name != DISK).map(|name| node.join(name)));
+
+        // The run may have ended before we collected these.
+        let copies = node.join(DISK).join(COPIES);
+        all.extend(run.dir(&copies).is_ok().then_some(copies));
     }
     Ok(all)
 }

@@ -12,6 +12,7 @@ pub mod abandoned;
 pub mod archive;
 mod changes;
 pub mod compressed;
+pub mod damage;
 pub mod directory;
 mod edited;
 pub mod hash;

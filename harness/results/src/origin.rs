@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_disk::damage::COPIES;
 use splitbrain_record::Execution;
 
 use super::directory::{ASSERTIONS, DATA, DISK, IMAGE, NODES, RECORDING, SCRATCH};
@@ -47,6 +48,7 @@ pub(crate) fn origin(path: &Path) -> Origin {
 
         [RECORDING | "programs", rest @ ..] | [IMAGE, SCRATCH, rest @ ..] => data(rest),
         [NODES, _, in_node @ ..] | [IMAGE, NODES, _, in_node @ ..] => match in_node {
+            [DISK, COPIES, rest @ ..] => data(rest),
             [] | [ASSERTIONS | DISK, ..] => Origin::Other,
             [name] if *name != DATA => Origin::Configuration,
             // A target may keep copies of the data in directories of its own.

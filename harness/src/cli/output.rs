@@ -188,7 +188,7 @@ impl Output {
         summary: &SuiteRecord,
         verbose: bool,
     ) -> anyhow::Result<()> {
-        let detail = |run: &_| report::detail(directory, run);
+        let detail = |run: &_| report::detail_with_logs(directory, run);
         let render = if verbose { text::suite } else { text::brief };
         print(&render(summary, &detail, &style::stdout(self.style)));
 

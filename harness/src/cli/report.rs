@@ -14,7 +14,7 @@ use splitbrain_results::input;
 use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::exchanges::read_proofs;
-use splitbrain_search::findings::read_detail;
+use splitbrain_search::findings::{read_detail, unusual_lines};
 
 use super::screen::print_export;
 use super::style::{self, StyleArgs};
@@ -71,7 +71,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         Format::Json => json::write_suite(&summary, &mut bytes),
         Format::Junit => junit::write_suite(&summary, &mut bytes),
         Format::Markdown => {
-            print_export(&markdown::suite(&summary, &|run| detail(&directory, run)));
+            print_export(&markdown::suite(&summary, &|run| detail_with_logs(&directory, run)));
             return Ok(ExitCode::Pass);
         }
         Format::Github => github::write_suite(&summary, &mut bytes),
@@ -124,7 +124,7 @@ fn text_report(
     verbose: bool,
     style_args: StyleArgs,
 ) -> String {
-    let load = |run: &_| detail(directory, run);
+    let load = |run: &_| detail_with_logs(directory, run);
     let style = style::stdout(style_args);
 
     match abandoned::writer(directory.path()) {
@@ -183,7 +183,7 @@ fn required_detail(suite: &SuiteDirectory, run: &RunRecord) -> Result<RunDetail,
     let history = read_history(&directory.history()).map_err(unreadable)?;
     let events = read_events(&directory.events()).map_err(unreadable)?;
     let exchanges = read_proofs(&directory, run, &history);
-    Ok(RunDetail { history, events, exchanges })
+    Ok(RunDetail { history, events, exchanges, unusual_lines: None })
 }
 
 /// Returns a summary's only run or, if there are several, the first run with the worst result.
@@ -245,4 +245,10 @@ fn current_path(directory: &SuiteDirectory, summary: &SuiteRecord) -> String {
 /// Reads a run's history and events. If they are missing, the report says so.
 pub(super) fn detail(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetail> {
     read_detail(&suite.run(&run.directory), run)
+}
+
+/// Like [`detail`], but also compares a failed run's logs with those of the passing runs.
+pub(super) fn detail_with_logs(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetail> {
+    let detail = detail(suite, run)?;
+    Some(RunDetail { unusual_lines: unusual_lines(suite, run), ..detail })
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::damage::Losses;
 use splitbrain_targets::RequestError;
 use splitbrain_targets::description::Request;
 use splitbrain_targets::disk::{DiskControl, DiskReport};
@@ -242,6 +243,11 @@ pub trait Testbed: Send + Sync {
 
     /// Returns the counters from a node's file layer, or `None` if the node has no file layer.
     async fn disk_report(&self, node: NodeId) -> Option<DiskReport>;
+
+    /// Records a fault's damage to a node's files, and keeps copies of them. `own` lists damage that
+    /// the caller did while the node was down. Without it, we take the file layer's record of its last
+    /// power failure.
+    async fn record_damage(&self, _node: NodeId, _own: Option<Losses>) {}
 
     /// Returns the complete lines that a node has printed since `position`, and advances
     /// `position`.

@@ -5,6 +5,7 @@
 //! fault on a testbed that silently skips the kill, and expect the fault to notice that the process
 //! is still running.
 
+mod causes;
 mod disk;
 mod links;
 mod overlaps;

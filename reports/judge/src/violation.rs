@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use consistency_checker::types::counter::sums;
-use splitbrain_history::operation::{Op, Reply, Value};
+use splitbrain_history::operation::{NodeId, Op, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, Operation, OperationId, Origin};
 use splitbrain_record::{Convergence, EventRecord, FaultRecord, Leaders, RunRecord, units};
@@ -71,6 +71,9 @@ pub struct Violation<'h> {
     pub label: String,
     /// Notes on the timing, shards, convergence and consistency level, where they apply.
     pub notes: Vec<String>,
+    /// For lost writes, further notes on the nodes that did not return them. The screen has no room for
+    /// these.
+    pub absences: Vec<String>,
 }
 
 impl<'h> Violation<'h> {
@@ -89,6 +92,7 @@ impl<'h> Violation<'h> {
                 operations: Vec::new(),
                 label,
                 notes: Vec::new(),
+                absences: Vec::new(),
             });
         };
 
@@ -114,6 +118,7 @@ impl<'h> Violation<'h> {
 
         Some(Violation {
             summary: times.with_place(counts),
+            absences: absences(&times, run, history, events),
             label: if times.are_unreplicated {
                 "write that a final read missed".into()
             } else if times.are_lost {
@@ -151,8 +156,7 @@ fn whereabouts(
     history: &History,
     events: &[EventRecord],
 ) -> Vec<String> {
-    let since = final_restart(events).unwrap_or(run.load_began + run.load);
-    let unread = loss::unread_nodes(history, since);
+    let unread = unread_nodes(run, history, events);
 
     let ids: Vec<OperationId> = lost.sorted.iter().map(|write| write.id).collect();
     let held = loss::still_held(history, &ids, events);
@@ -169,6 +173,45 @@ fn whereabouts(
         ));
     }
     notes
+}
+
+/// Completes [`whereabouts`]: says which nodes have none of the lost writes, and for which nodes the
+/// reads leave that open.
+fn absences(
+    lost: &AnomalyTimes<'_>,
+    run: &RunRecord,
+    history: &History,
+    events: &[EventRecord],
+) -> Vec<String> {
+    // With one node, the loss itself says it all.
+    if !lost.are_lost || history.header.nodes == 1 {
+        return Vec::new();
+    }
+
+    let ids: Vec<OperationId> = lost.sorted.iter().map(|write| write.id).collect();
+    let held = loss::still_held(history, &ids, events);
+    let lacking = loss::lacking_nodes(history, &ids, events);
+    let unread = unread_nodes(run, history, events);
+    let mut unknown: Vec<NodeId> = history.header.client_nodes().collect();
+    unknown.retain(|node| {
+        !held.contains_key(node) && !lacking.contains(node) && !unread.contains(node)
+    });
+
+    let row =
+        |nodes: &[NodeId]| wording::row(&nodes.iter().map(ToString::to_string).collect::<Vec<_>>());
+    let mut notes = Vec::new();
+    if !lacking.is_empty() {
+        notes.push(format!("Local reads on {} found none of the lost values.", row(&lacking)));
+    }
+    if !unknown.is_empty() {
+        notes.push(format!("No local read shows whether the values survive on {}.", row(&unknown)));
+    }
+    notes
+}
+
+/// Returns the nodes that served none of the last final reads.
+fn unread_nodes(run: &RunRecord, history: &History, events: &[EventRecord]) -> Vec<NodeId> {
+    loss::unread_nodes(history, final_restart(events).unwrap_or(run.load_began + run.load))
 }
 
 /// Names the anomalous operations' groups, and any moves their keys made.

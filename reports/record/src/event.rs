@@ -11,9 +11,9 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
 
 use super::{
-    Assertion, Bypass, CommandKind, Decrease, EarlyViolation, Execution, FaultId, FaultRecord,
-    GroupId, Leadership, Link, NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord,
-    RunSetup, StopRecord, UserCheckRecord,
+    Assertion, Bypass, CommandKind, Decrease, DiskDamage, EarlyViolation, Execution, FaultId,
+    FaultRecord, GroupId, Leadership, Link, NetworkFinding, RegionsRecord, ReplicaComparison,
+    ReplicaRecord, RunSetup, StopRecord, UserCheckRecord,
 };
 
 /// One line of `events.jsonl`.
@@ -134,6 +134,14 @@ pub enum Event {
     },
     /// A planned fault's final record, without the measurements that the judge adds.
     FaultEnded(Box<FaultRecord>),
+    /// A fault has damaged a node's files. After a power failure, we learn this once the node has
+    /// restarted.
+    DiskDamaged {
+        /// The node.
+        node: NodeId,
+        /// What happened to its files.
+        damage: DiskDamage,
+    },
     /// A node finished applying everything that was committed when a fault was healed.
     CaughtUp {
         /// The fault.

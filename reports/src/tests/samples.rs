@@ -298,7 +298,7 @@ fn run(
         by_hand: false,
         alongside: Vec::new(),
     };
-    (record, RunDetail { history, events, exchanges: Default::default() })
+    (record, RunDetail { history, events, exchanges: Default::default(), unusual_lines: None })
 }
 
 fn target(profile: &str) -> TargetRecord {
@@ -540,7 +540,10 @@ pub(crate) fn recorded(case: &str, code: u8, reason: &str) -> Sample {
     let record = splitbrain_judge::evaluate(&events, &history).unwrap().record;
     suite(
         "multi-leader",
-        vec![(record, RunDetail { history, events, exchanges: Default::default() })],
+        vec![(
+            record,
+            RunDetail { history, events, exchanges: Default::default(), unusual_lines: None },
+        )],
         code,
         reason,
     )

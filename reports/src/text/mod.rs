@@ -26,7 +26,7 @@ pub(crate) mod screens;
 pub(crate) mod sections;
 
 use splitbrain_history::History;
-use splitbrain_record::{EventRecord, Exchanges, RunRecord};
+use splitbrain_record::{EventRecord, Exchanges, RunRecord, UnusualLines};
 
 pub use failure::milestones::{Milestone, Subject, milestones, plan_sentence};
 pub use layout::theme::{Charset, Style};
@@ -61,6 +61,8 @@ pub struct RunDetail {
     pub events: Vec<EventRecord>,
     /// The part of `exchanges.jsonl` that the proofs need.
     pub exchanges: Exchanges,
+    /// For a failed run, the log lines that set it apart, if we have looked for them.
+    pub unusual_lines: Option<UnusualLines>,
 }
 
 /// Loads a run's history and events. Returns `None` if its files are missing.

@@ -20,9 +20,11 @@ use nix::errno::Errno;
 use parking_lot::{Mutex, MutexGuard};
 use tracing::warn;
 
+use super::damage;
 use super::file_id::FileId;
 use super::journal::{Journal, SIZE_MAX};
 use super::loss::Loss;
+use super::nofollow::Dir;
 use super::orders::{DiskControl, Fail, NoSpaceMode, PowerFailure};
 use super::pending::{Event, SyncCall};
 use super::report::Report;
@@ -237,10 +239,17 @@ impl DiskState {
         let torn = cut.torn.map(|seed| Loss::Torn { seed, only_contents: cut.only_contents });
         let loss = undo(&mut self.journal, torn.unwrap_or(Loss::Everything))?;
 
+        // The record only helps to explain a failure, so the node starts without it too.
+        let recorded = Dir::open(&self.report_directory)
+            .and_then(|to| damage::record(self.journal.data(), &loss.files, &to));
+        if let Err(error) = recorded {
+            warn!("FAULTY DISK: cannot record which bytes were lost: {error}");
+        }
+
         let report = &mut self.report;
         report.power_failures = cut.number;
         report.lost_bytes += loss.bytes;
-        report.lost_files = loss.files.iter().map(|file| file.display().to_string()).collect();
+        report.lost_files = loss.files.keys().map(|file| file.display().to_string()).collect();
         report.lost_names += loss.names;
         report.kept_sectors += loss.kept_sectors;
         report.write(&self.report_directory).context("cannot write the report")?;

@@ -8,12 +8,14 @@
 //! detects the first case, and the checkers tell the other two apart.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{OnData, units};
+use splitbrain_results::damage::Losses;
 use splitbrain_targets::description::{FilePattern, FileRole, Files};
 use splitbrain_testbed::{DataChange, DataDir, NodeChange};
 
@@ -173,11 +175,19 @@ impl DamageAction {
             return Ok(());
         };
         let live = ctx.list_data(self.node, DataDir::Live).await?.unwrap_or_default();
+        let mut losses = Losses::new();
         for file in copy.files.iter().chain(&live.files).collect::<BTreeSet<_>>() {
             let old = ctx.read_data(self.node, DataDir::Undamaged, file).await?;
             let new = ctx.read_data(self.node, DataDir::Live, file).await?;
-            self.differences.extend(difference(&file.to_string(), old.as_deref(), new.as_deref()));
+            let (name, old, new) = (file.to_string(), old.as_deref(), new.as_deref());
+            if let Some(difference) = difference(&name, old, new) {
+                self.differences.push(difference);
+                let range = old.zip(new).and_then(|(old, new)| damaged_range(old, new));
+                losses.insert(name.into(), range.into_iter().collect());
+            }
         }
+
+        ctx.record_damage(self.node, Some(losses)).await;
         Ok(())
     }
 
@@ -306,16 +316,27 @@ fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<Stri
         (Some(old), Some(new)) if old.starts_with(new) => {
             format!("{name} has only {} of its {} bytes", new.len(), old.len())
         }
-        (Some(old), Some(new)) => {
-            let mut offsets = differing_offsets(old, new);
-            match (offsets.next(), offsets.next()) {
-                (Some(at), None) if old.len() == new.len() => {
-                    format!("byte {at} of {name} was {:02x} and became {:02x}", old[at], new[at])
-                }
-                _ => format!("{name} has different contents"),
+        (Some(old), Some(new)) => match only_difference(old, new) {
+            Some(at) => {
+                format!("byte {at} of {name} was {:02x} and became {:02x}", old[at], new[at])
             }
-        }
+            None => format!("{name} has different contents"),
+        },
     })
+}
+
+/// Returns the bytes that a truncation or a flip has damaged, or `None` for any other change.
+fn damaged_range(old: &[u8], new: &[u8]) -> Option<Range<u64>> {
+    if old.starts_with(new) {
+        return Some(new.len() as u64..old.len() as u64);
+    }
+    only_difference(old, new).map(|at| at as u64..at as u64 + 1)
+}
+
+/// Returns the offset at which two files differ, if they differ in a single byte.
+fn only_difference(old: &[u8], new: &[u8]) -> Option<usize> {
+    let mut offsets = differing_offsets(old, new);
+    offsets.next().filter(|_| old.len() == new.len() && offsets.next().is_none())
 }
 
 /// Returns the offsets at which two files differ. It compares blocks first, because logs are large.
@@ -330,6 +351,13 @@ fn differing_offsets(old: &[u8], new: &[u8]) -> impl Iterator<Item = usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_truncation_or_a_flip_has_a_range() {
+        assert_eq!(damaged_range(b"1234567", b"12345"), Some(5..7));
+        assert_eq!(damaged_range(b"abd", b"abc"), Some(2..3));
+        assert_eq!(damaged_range(b"abd", b"xbc"), None);
+    }
 
     #[test]
     fn each_kind_of_difference_is_described() {

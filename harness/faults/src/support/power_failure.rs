@@ -182,7 +182,13 @@ impl Action for PowerFailureAction {
         ctx.links().change(&both_ways(&silenced), LinkChange::Heal(CutAction::Drop)).await?;
 
         // Restart concurrently: a node may not become ready until a majority is running.
-        ctx.change_victims(NodeChange::Restart).await
+        let restarted = ctx.change_victims(NodeChange::Restart).await;
+
+        // The damage matters most if a node did not come back.
+        for node in ctx.victims {
+            ctx.record_damage(*node, None).await;
+        }
+        restarted
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {

@@ -4,6 +4,7 @@
 //! we report two findings, with the lost write first. Each finding shows one run as its example,
 //! and we repeat its plan twice to see how often it recurs.
 
+mod comparison;
 mod diagnosis;
 mod excerpts;
 mod groups;
@@ -22,6 +23,7 @@ use splitbrain_results::directory::{self, RunDirectory, SuiteDirectory};
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::exchanges::read_proofs;
 
+pub use self::comparison::unusual_lines;
 pub(crate) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 
@@ -143,7 +145,7 @@ pub fn read_detail(run: &RunDirectory, record: &RunRecord) -> Option<RunDetail> 
     let history = read_history(&directory.history()).ok()?;
     let events = read_events(&directory.events()).ok()?;
     let exchanges = read_proofs(&directory, record, &history);
-    Some(RunDetail { history, events, exchanges })
+    Some(RunDetail { history, events, exchanges, unusual_lines: None })
 }
 
 /// Names a run's bug reports, counting from zero. One run can show several bugs.

@@ -71,7 +71,7 @@ fn rejudge_workload(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDe
 
     let Some(judge::Evaluation { record, .. }) = evaluation else { return Ok(None) };
     let exchanges = read_proofs(&directory, &record, &history);
-    Ok(Some((record, RunDetail { history, events, exchanges })))
+    Ok(Some((record, RunDetail { history, events, exchanges, unusual_lines: None })))
 }
 
 /// A run that was judged again.

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, TargetFailure};
+use splitbrain_results::damage::Losses;
 use splitbrain_results::secret;
 use splitbrain_targets::Membership;
 use splitbrain_targets::description::{Request, ResponseCheck};
@@ -217,6 +218,15 @@ impl Testbed for Cluster {
         // The file layer doesn't write a report until it has something to count.
         let report = self.shared.files.read(node, NodeFile::DiskReport).await.ok().flatten();
         Some(report.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default())
+    }
+
+    async fn record_damage(&self, node: NodeId, own: Option<Losses>) {
+        match self.shared.files.collect_damage(node, own).await {
+            Ok(Some(damage)) => self.shared.events.emit(Event::DiskDamaged { node, damage }),
+            Ok(None) => {}
+            // No verdict depends on the record.
+            Err(error) => tracing::warn!("cannot keep the damaged files of {node}: {error:#}"),
+        }
     }
 
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, DiskDamage};
+use splitbrain_results::damage::Losses;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::nofollow::{self, Access, Dir};
 use splitbrain_results::sparse::{self, Links};
@@ -88,6 +89,23 @@ impl NodeFiles {
     pub async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let files = self.clone();
         spawn_blocking(move || files.apply(node, change)).await?
+    }
+
+    /// Returns the latest damage to a node's files, and keeps copies of them. `own` is damage that the
+    /// file layer has not recorded.
+    pub(crate) async fn collect_damage(
+        &self,
+        node: NodeId,
+        own: Option<Losses>,
+    ) -> anyhow::Result<Option<DiskDamage>> {
+        let run = self.0.clone();
+        let collect = move || {
+            if let Some(losses) = own {
+                run.record_damage(node, &losses)?;
+            }
+            run.collect_damage(node)
+        };
+        Ok(spawn_blocking(collect).await??)
     }
 
     /// Returns a file's path relative to its node's directory.

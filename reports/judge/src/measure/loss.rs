@@ -119,6 +119,39 @@ pub fn still_held(
     counted.filter(|(_, number)| *number > 0).collect()
 }
 
+/// Returns the nodes whose own copies have none of the `lost` writes. That takes a final local read of
+/// every key that they wrote.
+pub fn lacking_nodes(
+    history: &History,
+    lost: &[OperationId],
+    events: &[EventRecord],
+) -> Vec<NodeId> {
+    let writes: Vec<&Op> =
+        lost.iter().filter_map(|id| Some(&history.operations.get(id.0 as usize)?.op)).collect();
+    // No read can show whether a node has a delete, for example.
+    if writes.iter().any(|write| write.written_value().flatten().is_none()) {
+        return Vec::new();
+    }
+
+    let held = still_held(history, lost, events);
+    let mut reads = last_final_reads(history, final_restart(events).unwrap_or_default());
+    reads.retain(|read| {
+        read.op.is_local() && matches!(read.reply(), Some(Reply::Read(_) | Reply::Listed(_)))
+    });
+
+    let was_read = |node: &NodeId| {
+        let own = reads.iter().filter(|read| read.node == Some(*node)).map(|read| &read.op);
+        let (lists, others): (Vec<&Op>, Vec<&Op>) =
+            own.partition(|op| matches!(op, Op::List { .. }));
+        let keys: BTreeSet<_> = others.iter().map(|read| read.key()).collect();
+        writes.iter().map(|write| write.key()).all(|key| {
+            keys.contains(key)
+                || lists.iter().any(|list| key.as_str().starts_with(list.key().as_str()))
+        })
+    };
+    history.header.client_nodes().filter(|node| !held.contains_key(node)).filter(was_read).collect()
+}
+
 /// Returns the nodes that have not responded to any final read since `since`. We don't know what they
 /// hold.
 pub fn unread_nodes(history: &History, since: Micros) -> Vec<NodeId> {
@@ -131,11 +164,7 @@ pub fn unread_nodes(history: &History, since: Micros) -> Vec<NodeId> {
 
 /// Returns the values that these operations wrote or appended.
 fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
-    let values = ids.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
-        Op::Write { value, .. } | Op::Append { value, .. } => Some(*value),
-        _ => None,
-    });
-    values.collect()
+    ids.iter().filter_map(|id| history.operations.get(id.0 as usize)?.op.written_value()?).collect()
 }
 
 /// Returns each node's last response to each final read since `since`. The audit repeats its reads,
@@ -419,6 +448,10 @@ mod tests {
         builder.push(1, 2, list(one), listed(&[1, 4]), true, 9_004_000, 9_005_000);
         let lost = [OperationId(1), OperationId(2)];
         assert_eq!(still_held(&builder.history(), &lost, &[]), BTreeMap::from([(NodeId(1), 2)]));
+
+        // n3 may have forwarded its read.
+        builder.push(1, 3, list(all), listed(&[1, 4]), true, 9_006_000, 9_007_000);
+        assert_eq!(lacking_nodes(&builder.history(), &lost, &[]), [NodeId(2)]);
     }
 
     #[test]

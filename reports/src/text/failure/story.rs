@@ -14,8 +14,8 @@ use splitbrain_judge::violation;
 use splitbrain_record::{Check, CheckName, RunRecord, RunResult, SuiteRecord, units};
 
 use super::milestones::{Milestone, Subject, milestones};
-use super::symptoms;
 use super::symptoms::Medium;
+use super::{clues, symptoms};
 use crate::text::RunDetail;
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
@@ -47,6 +47,12 @@ pub(crate) fn told(
 
     failure(doc, run, detail, medium);
     doc.items("  ", findings::remedy(suite, run));
+
+    let Some(detail) = detail else { return };
+    clues::log_lines(doc, detail, medium);
+    if medium == Medium::Report {
+        clues::disks(doc, run, detail);
+    }
 }
 
 /// Adds a failed run's events and symptoms.

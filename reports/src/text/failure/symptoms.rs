@@ -194,7 +194,11 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
     let kind = splitbrain_record::Symptom::Anomaly(main.anomaly.kind);
     let finding = run.failures().find(|finding| finding.symptom == kind)?;
 
-    let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
+    let Violation { summary, mut notes, absences, .. } =
+        Violation::find(run, &detail.history, &detail.events)?;
+    if medium == Medium::Report {
+        notes.extend(absences);
+    }
     let mut doc = symptom(&[vec![summary], notes].concat());
     if finding.is_baseline {
         let proof = counterexample::proof(main.anomaly, &detail.history);

@@ -419,7 +419,12 @@ mod tests {
         section(
             &mut doc,
             &run,
-            &RunDetail { history, events: Vec::new(), exchanges: Default::default() },
+            &RunDetail {
+                history,
+                events: Vec::new(),
+                exchanges: Default::default(),
+                unusual_lines: None,
+            },
         );
         let lines = doc.lines();
         let columns = lines.iter().find(|line| line.starts_with("  ok/s")).unwrap();

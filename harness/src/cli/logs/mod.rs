@@ -4,8 +4,10 @@
 //! For example, if n1 is killed at 3 s, you see n1's last lines, then a `>>>` line for the kill,
 //! and then whatever n2 and n3 logged as they noticed.
 
+mod fold;
+
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -21,6 +23,7 @@ use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::log_index;
 use splitbrain_testbed::clock::micros;
 
+use self::fold::Folder;
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, report, screen};
 
@@ -41,8 +44,20 @@ pub(super) struct Args {
     /// Show only the 2s before and after the first anomaly or crash; --anomaly=10s shows more
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
     anomaly: Option<Time>,
+    /// Show a node's lines that differ only in numbers once between two >>> lines, with a count; `auto`
+    /// does so only on a terminal
+    #[arg(long, value_name = "WHEN", value_enum, default_value_t = Fold::Auto, num_args = 0..=1,
+          require_equals = true, default_missing_value = "always")]
+    fold: Fold,
     #[command(flatten)]
     style: StyleArgs,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Fold {
+    Auto,
+    Always,
+    Never,
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
@@ -65,6 +80,11 @@ pub(super) fn main(args: &Args) -> CommandResult {
         window: window(args.anomaly, &milestones)?,
         milestones,
         color: style::stdout(args.style).color,
+        folds: match args.fold {
+            Fold::Auto => io::stdout().is_terminal(),
+            Fold::Always => true,
+            Fold::Never => false,
+        },
     };
     match listing.print(&directory) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
@@ -129,11 +149,15 @@ struct Listing {
     window: Window,
     milestones: Vec<Milestone>,
     color: bool,
+    folds: bool,
 }
 
 impl Listing {
     fn print(&self, run: &RunDirectory) -> io::Result<()> {
         let mut text = format!(">>> {}\n", self.title);
+        if self.folds {
+            text += ">>> repeated lines are folded; --fold=never shows them all\n";
+        }
 
         let width = self.names.values().map(String::len).max().unwrap_or(0);
         let nodes: Vec<_> = self.names.keys().copied().collect();
@@ -141,9 +165,11 @@ impl Listing {
         // Cache the prefix. Thousands of lines can share a time and a node, and formatting the
         // prefix is the most expensive part.
         let mut prefix = (None, String::new());
+        let mut folder = Folder::default();
         log_index::merge(run, &nodes, self.window.from..=self.window.to, |at, node, line| {
             if prefix.0 != Some((at, node)) {
                 while let Some(milestone) = milestones.next_if(|milestone| milestone.at <= at) {
+                    folder.flush(&mut text);
                     text += &self.milestone_line(milestone);
                 }
                 prefix = (
@@ -152,7 +178,11 @@ impl Listing {
                 );
             }
 
-            if !line.is_empty() {
+            if self.folds && !line.is_empty() {
+                let mut plain = String::new();
+                push_without_colors(&mut plain, &String::from_utf8_lossy(line));
+                folder.add(at, node, &prefix.1, &plain, &mut text);
+            } else if !line.is_empty() {
                 text += &prefix.1;
                 push_without_colors(&mut text, &String::from_utf8_lossy(line));
                 text.push('\n');
@@ -164,6 +194,7 @@ impl Listing {
             Ok(())
         })?;
 
+        folder.flush(&mut text);
         text.extend(milestones.map(|milestone| self.milestone_line(milestone)));
         screen::try_print(&text)
     }
