@@ -107,3 +107,32 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
         assert!(line.contains(&format!(" {} ", units::duration(*offset))), "{line}: {offset:?}");
     }
 }
+
+#[test]
+fn a_proof_uses_the_edited_suite_and_prints_a_test_for_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let suite = |target: &str| {
+        format!(
+            "suite: kv\ntarget: {target}\ntests:\n  - name: cut\n    workload: register\n    \
+             duration: 1500ms\n    faults: [partition: {{ isolate: follower, at: 200ms, for: 1s }}]\n"
+        )
+    };
+    fs::write(path.join("kv.yaml"), suite("{ store: { bug: stale-follower-read } }")).unwrap();
+    program::ends(path, "run kv.yaml", 1, &["--prove"]);
+    program::ends(path, "replay runs/latest --prove", 1, &["same program", "not fixed"]);
+
+    fs::write(path.join("kv.yaml"), suite("store")).unwrap();
+    program::ends(path, "replay runs/latest", 1, &["kv.yaml has changed"]);
+    let prove = "replay runs/latest --prove --old bug=stale-follower-read --out proof";
+    program::ends(path, &format!("{prove} -n 1"), 3, &["1 run: 1", "UNDECIDED"]);
+    program::ends(path, prove, 0, &["PASS fixed", "name: cut-regression"]);
+
+    let test = fs::read_to_string(newest(&path.join("proof")).join("regression.yaml")).unwrap();
+    fs::write(path.join("kv.yaml"), suite("store") + &test).unwrap();
+    let regression = "run kv.yaml --only cut-regression --set bug=stale-follower-read --out again";
+    program::ends(path, regression, 1, &["stale read"]);
+
+    fs::remove_file(path.join("kv.yaml")).unwrap();
+    program::ends(path, prove, 2, &["cannot find kv.yaml", "--suite"]);
+}

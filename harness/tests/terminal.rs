@@ -134,7 +134,7 @@ FAIL  cut: built-in async store
 ... s  n... became leader...
   ✗ ... acknowledged writes lost...
   Logs:    splitbrain logs runs/...-it/cut
-  Repeat:  splitbrain replay runs/...-it/cut
+  Fixed?   splitbrain replay runs/...-it/cut --prove
 FAIL  1 of 1 test failed in ... (seed 0x7)";
     Session::start(directory.path(), "run suite.yaml --seed 7").expect(1, RED, story);
     assert!(directory.path().join("runs/latest/cut/timeline.svg").exists());

@@ -16,6 +16,7 @@ pub mod findings;
 mod plans;
 mod refusal;
 pub mod replay;
+mod sequential_test;
 pub mod shrink;
 pub mod standard;
 pub mod subject;

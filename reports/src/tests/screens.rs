@@ -11,8 +11,8 @@ use crate::text::{self, ExploreReport, Style};
 
 fn snapshot(name: &str, verdict: &str, render: impl Fn(&Style) -> String) {
     let plain = render(&Style::default());
-    // The four lines that suggest an entry for `known` may push the first lines off the screen.
-    let suggestion = if plain.contains("known:") { 4 } else { 0 };
+    // The suggested entry for `known` and its blank line may push the first lines off the screen.
+    let suggestion = if plain.contains("known:") { 5 } else { 0 };
     assert!(plain.lines().count() < 24 + suggestion, "{plain}");
     assert!(plain.lines().all(|line| line.chars().count() <= 80), "{plain}");
     assert!(plain.lines().last().unwrap().starts_with(verdict), "{plain}");

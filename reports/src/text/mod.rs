@@ -41,6 +41,7 @@ pub use screens::history_report::{HistoryReport, history_report};
 pub use screens::key::key_report;
 pub use screens::model_report::{ModelReport, model_report};
 pub use screens::progress;
+pub use screens::proof::{Answer, ProofReport, ProofRun, ReplayOutcome, proof, proof_step};
 pub use screens::replay::{Replay, ReplayedFault, replay};
 pub use screens::result::{brief, digest, suite, unfinished};
 pub use screens::run::{checked_run, counterexample};

@@ -6,15 +6,23 @@
 //!
 //! A listed fault that never started stays as planned, so that a replay cannot pass by testing less
 //! than the suite says.
+//!
+//! A `proof` replays a failure on the suite's `current` target, and ends with a `regression` test.
 
 mod by_role;
+mod current;
+mod evidence;
+mod proof;
 mod recorded;
+mod regression;
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::{rate, schedule};
 use splitbrain_record::{FaultId, RunRecord, Symptom};
 use splitbrain_reports::text::ReplayedFault;
 
+pub use current::{CurrentSuite, PROGRAM, build_with, is_same_target};
+pub use proof::{OriginalFailure, Proof};
 pub use recorded::RecordedRun;
 
 use splitbrain_results::directory::RunDirectory;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_config::usage::usage;
 use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
-use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, SuiteRecord, Symptom};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::plan::SavedPlan;
 use splitbrain_results::summary;
@@ -34,6 +34,10 @@ pub struct RecordedRun {
     /// The run's entry in the suite summary, or `None` if the run directory was copied without the
     /// summary.
     pub record: Option<RunRecord>,
+    /// The summary of the run's suite, without its runs.
+    pub suite: Option<SuiteRecord>,
+    /// The comment lines at the top of `plan.yaml`, which say how the run was started.
+    pub header: Vec<String>,
     /// What the run lacks, if an earlier release saved it or it comes from an archive.
     pub notes: Vec<String>,
 }
@@ -62,8 +66,18 @@ impl RecordedRun {
             ));
         }
 
-        let record = read_record(&directory, &plan.name)?;
-        Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record, notes })
+        // A converted plan has lost its header.
+        let saved = splitbrain_results::input::read_to_string(&directory.plan())?;
+        let header =
+            saved.lines().map_while(|line| line.strip_prefix("# ")).map(String::from).collect();
+
+        let parent = directory.path().parent().and_then(SuiteDirectory::open);
+        let mut suite = parent.map(|parent| parent.read_summary()).transpose()?;
+        let mut runs = suite.iter_mut().flat_map(|suite| std::mem::take(&mut suite.runs));
+        let record = runs.find(|run| run.name == plan.name);
+
+        let faults = schedule::fault_timings(&events);
+        Ok(RecordedRun { directory, plan, faults, record, suite, header, notes })
     }
 
     /// Returns the symptom that a repetition must show to count as the same failure.
@@ -100,14 +114,6 @@ fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
         format!("{} {problem}", path.display()),
         "give a run directory, such as runs/latest/leader-killed, or a suite directory with --only",
     ))
-}
-
-/// Returns a run's entry in the summary next to its directory, if there is one.
-fn read_record(directory: &RunDirectory, name: &str) -> anyhow::Result<Option<RunRecord>> {
-    let Some(suite) = directory.path().parent().and_then(SuiteDirectory::open) else {
-        return Ok(None);
-    };
-    Ok(suite.read_summary()?.runs.into_iter().find(|run| run.name == name))
 }
 
 /// Returns the suite's run named `only` or, without a name, the suite's single run.

@@ -11,8 +11,8 @@
 
 mod ddmin;
 mod hints;
+mod required_rate;
 mod sample;
-mod sequential_test;
 #[cfg(test)]
 mod tests;
 
@@ -36,8 +36,8 @@ use super::campaign::log::{Header, Kind};
 use super::replay::RecordedRun;
 use super::{fingerprint, to_yaml};
 use ddmin::Ddmin;
+use required_rate::RequiredRate;
 use sample::FailureSample;
-use sequential_test::SequentialTest;
 
 /// How many failures we need to estimate the original plan's failure rate.
 const ORIGINAL_FAILURES: u64 = 3;
@@ -292,7 +292,7 @@ impl Shrinker<'_, '_> {
 
         let number = self.steps + 1;
         let deadline = self.budget.mul_f64(SEARCH_SHARE);
-        let mut test = SequentialTest::new(rate);
+        let mut test = RequiredRate::new(rate);
         let mut decision = None;
         let mut is_decided = |_: HitRate, failed: bool| {
             decision = test.observe(failed);

@@ -4,7 +4,7 @@ use rand::RngExt;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::testing::long_tests;
 
-use super::{Ddmin, SequentialTest};
+use super::{Ddmin, RequiredRate};
 
 /// Every fifth of thirty faults is a partition, and any partition breaks the store.
 fn has_partition(faults: &[u32]) -> bool {
@@ -51,7 +51,7 @@ fn a_random_failure_nearly_always_shrinks_to_its_cause() {
     let cases = long_tests::cases(60);
     for _ in 0..cases {
         let (smallest, _) = search(Vec::new(), |faults| {
-            let mut test = SequentialTest::new(rate);
+            let mut test = RequiredRate::new(rate);
             loop {
                 runs += 1;
                 if let Some(answer) = test.observe(has_partition(faults) && rng.random_bool(rate)) {

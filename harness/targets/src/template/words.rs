@@ -9,6 +9,7 @@
 
 use std::iter::Peekable;
 use std::ops::Range;
+use std::path::Path;
 use std::str::CharIndices;
 
 /// A command line's words, with their quotes removed.
@@ -32,6 +33,21 @@ type Characters<'l> = Peekable<CharIndices<'l>>;
 /// Returns a command line's words, or `None` if a quote is not closed.
 pub fn split(line: &str) -> Option<Vec<String>> {
     Some(CommandLine::parse(line)?.into_words())
+}
+
+/// Puts `program` into a command line. It replaces the word with its file name or its extension, so
+/// that `old.py` replaces the script in `python3 kv.py`. Otherwise, it replaces the first word.
+pub fn with_program(line: &str, program: &Path) -> String {
+    let words = CommandLine::parse(line).unwrap_or_default().words;
+    let has_name = |word: &&Word| Path::new(&word.text).file_name() == program.file_name();
+    let has_extension = |word: &&Word| {
+        program.extension().is_some_and(|it| Path::new(&word.text).extension() == Some(it))
+    };
+
+    let word = words.iter().find(has_name).or(words.iter().find(has_extension)).or(words.first());
+    let mut line = line.to_string();
+    line.replace_range(word.map_or(0..0, |word| word.span.clone()), &super::from_path(program));
+    line
 }
 
 impl<'l> CommandLine<'l> {
@@ -91,6 +107,14 @@ fn read_word(characters: &mut Characters<'_>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_program_replaces_the_word_that_it_resembles() {
+        let with = |line, program| with_program(line, Path::new(program));
+        assert_eq!(with("'/a b/kv' --dir {data}", "/old"), "/old --dir {data}");
+        assert_eq!(with("python3 /a/kv.py 'x  y'", "/old.py"), "python3 /old.py 'x  y'");
+        assert_eq!(with("env A=1 /a/kv {data}", "/old/kv"), "env A=1 /old/kv {data}");
+    }
 
     #[test]
     fn quotes_and_escapes_work_as_in_a_shell() {

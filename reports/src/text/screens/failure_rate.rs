@@ -87,7 +87,11 @@ pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
     if suite.runs.iter().all(|run| rate::shows(symptom, run).is_none()) {
         doc.item("  ", "no run was decided, so the failure rate is unknown");
     } else {
-        doc.item("  ", &format!("failed {}", rate::share(symptom, &suite.runs)));
+        let share = rate::share(symptom, &suite.runs);
+        let undecided = suite.runs.len() as u64 - share.of;
+        let rest =
+            if undecided > 0 { format!(", and {undecided} more undecided") } else { String::new() };
+        doc.item("  ", &format!("failed {share}{rest}"));
     }
     doc.fields(details(report));
     doc.items("  note: ", report.notes);
@@ -114,7 +118,7 @@ fn details(report: &FailureRate<'_>) -> Vec<Field> {
         suite.runs.iter().filter(|run| rate::shows(symptom, run).is_none()).collect();
     if let Some(first) = undecided.first() {
         let runs = units::counted(undecided.len() as u64, "run");
-        rows.push(("not decided", format!("{runs}, not counted: {}", first.why)));
+        rows.push(("not decided", format!("{runs}, which may hide a failure: {}", first.why)));
     }
 
     let others = other_anomalies(&suite.runs, symptom);

@@ -9,6 +9,7 @@ pub(crate) mod history_report;
 pub(crate) mod key;
 pub(crate) mod model_report;
 pub mod progress;
+pub(crate) mod proof;
 pub(crate) mod replay;
 pub(crate) mod result;
 pub(crate) mod run;

@@ -22,7 +22,7 @@ pub(crate) fn first_steps(doc: &mut Document, suite: &SuiteRecord, run: &RunReco
         doc.command("  Logs:    ", &format!("splitbrain logs {folder}"));
     }
     if run.result == RunResult::Fail {
-        doc.command("  Repeat:  ", &format!("splitbrain replay {folder}"));
+        doc.command("  Fixed?   ", &format!("splitbrain replay {folder} --prove"));
     }
 }
 
@@ -61,6 +61,9 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord, run: &RunRecord) 
         && (run.verdict == Verdict::Fail || run.main_incident().is_some())
     {
         add("  shrink        ", format!("splitbrain shrink {folder}"));
+    }
+    if run.result == RunResult::Fail {
+        add("  prove a fix   ", format!("splitbrain replay {folder} --prove"));
     }
 }
 

@@ -2,7 +2,10 @@
 //!
 //! We compare a single replay with the recorded run. For several replays, we only print the failure
 //! rate. For example, `replay RUN -n 20` might show that 7 of 20 replays lose a write, as the
-//! recorded run did.
+//! recorded run did. These use the recorded target; only `prove` takes the current one.
+
+mod origin;
+mod prove;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,12 +19,13 @@ use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::batch::{Batch, Progress, Targets};
 use splitbrain_runner::pool::Pool;
+use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_search::campaign::log::Log;
 use splitbrain_search::replay::{RecordedRun, ReplayPlan, first_anomaly};
 use splitbrain_search::suite::{self, SuiteRun};
 
 use super::output::{Output, unless_failed};
-use super::{CommandResult, JobsArg, number, print, style, with_pool};
+use super::{CommandResult, number, print, style, with_pool};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -32,11 +36,13 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
     /// Number of replays. A single replay is compared with the recorded run and reported in full; for
-    /// several, the failure rate is printed
-    #[arg(short = 'n', long, value_name = "N", default_value_t = 1, value_parser = number(1..=1000))]
-    runs: u32,
-    #[command(flatten)]
-    parallel: JobsArg,
+    /// several, the failure rate is printed. With --prove, the limit for each build; by default 80
+    #[arg(short = 'n', long, value_name = "N", value_parser = number(1..=1000))]
+    runs: Option<u32>,
+    /// Number of clusters to run in parallel; by default one, and with --prove as many as CPUs and
+    /// memory allow
+    #[arg(short, long, value_name = "K", value_parser = number(1..=8))]
+    jobs: Option<u32>,
     /// Give each replay a new seed: the same faults, but different operations and timing
     #[arg(long)]
     fresh: bool,
@@ -45,14 +51,31 @@ pub(super) struct Args {
     resume: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
+    #[command(flatten)]
+    proof: prove::ProveArgs,
+}
+
+impl Args {
+    fn runs(&self) -> u32 {
+        self.runs.unwrap_or(1)
+    }
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
-    let jobs = args.parallel.jobs.min(args.runs);
+    if args.proof.prove {
+        let workers = args.jobs.unwrap_or_else(Parallelism::workers_max);
+        return with_pool(workers, &|pool| prove::main(args, pool));
+    }
+
+    let jobs = args.jobs.unwrap_or(1).min(args.runs());
     with_pool(jobs, &|pool| {
-        let recorded =
-            RecordedRun::open(&args.run, args.only.as_deref(), &splitbrain_targets::kinds()?)?;
-        let replay = ReplayPlan::new(&recorded);
+        let kinds = splitbrain_targets::kinds()?;
+        let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &kinds)?;
+        let mut replay = ReplayPlan::new(&recorded);
+        if let Some(note) = origin::note_on_edit(&recorded, &kinds) {
+            args.output.note(&format!("note: {note}"));
+            replay.notes.push(note);
+        }
         let symptom = recorded.symptom();
         Replayer { args, jobs, recorded, replay, symptom }.run(pool)
     })
@@ -72,7 +95,7 @@ struct Replayer<'a> {
 impl Replayer<'_> {
     fn run(&self, pool: &Pool) -> CommandResult {
         let args = self.args;
-        let plans = self.replay.runs(args.runs, args.fresh, &self.symptom);
+        let plans = self.replay.runs(args.runs(), args.fresh, &self.symptom);
         let seed = self.replay.plan.seed;
         let resume = args.resume.as_deref();
         let log = Log::open(suite::header(&plans, None, seed, None)?, resume)?;
@@ -85,15 +108,15 @@ impl Replayer<'_> {
         let rate = RateSoFar {
             output: args.output.clone(),
             symptom: self.symptom.clone(),
-            planned: args.runs.into(),
+            planned: args.runs().into(),
             finished: Mutex::new(replays.campaign.records.clone()),
         };
-        let progress = if args.runs == 1 { args.output.progress() } else { Arc::new(rate) };
+        let progress = if args.runs() == 1 { args.output.progress() } else { Arc::new(rate) };
         replays.run(&plans, progress)?;
 
         let summary = replays.conclude()?;
         let directory = &replays.campaign.batch.directory;
-        if args.runs == 1 {
+        if args.runs() == 1 {
             self.publish_comparison(directory, &summary)?;
         } else {
             unless_failed(summary.result, self.publish_failure_rate(directory, &summary))?;
@@ -144,7 +167,7 @@ impl Replayer<'_> {
         let rate = FailureRate {
             of: &recorded_path,
             symptom: &self.symptom,
-            planned: self.args.runs.into(),
+            planned: self.args.runs().into(),
             jobs: self.jobs.into(),
             fresh: self.args.fresh,
             suite: summary,

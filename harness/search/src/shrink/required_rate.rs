@@ -1,9 +1,10 @@
 //! Decides from repeated runs whether a plan still fails, when the failure is not deterministic.
 //!
-//! This is Wald's sequential probability ratio test ("Sequential Tests of Statistical Hypotheses",
-//! Annals of Mathematical Statistics 16, 1945), which weighs a required failure rate against a much
-//! lower one. For example, if the original plan always fails, we accept a candidate after one
+//! A sequential test weighs a required failure rate against a much lower one.
+//! For example, if the original plan always fails, we accept a candidate after one
 //! failure, and reject it after two passes. Ruling out a failure rate of 25% takes about ten runs.
+
+use crate::sequential_test::SequentialTest;
 
 /// A smaller plan must reach this fraction of the original failure rate. With 1, we would reject a
 /// plan as good as the original half the time.
@@ -27,41 +28,25 @@ const ERROR: f64 = 0.15;
 /// lies between the two hypotheses.
 const RUNS_MAX: u32 = 100;
 
-/// A sequential test for one plan.
+/// Tests whether one plan fails often enough.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SequentialTest {
-    required: f64,
-    /// The log-likelihood ratio for the runs so far.
-    log_ratio: f64,
+pub(super) struct RequiredRate {
+    test: SequentialTest,
     runs: u32,
 }
 
-impl SequentialTest {
+impl RequiredRate {
     /// Starts a test against the original plan's failure rate, from 0 to 1.
-    pub(super) fn new(original: f64) -> SequentialTest {
+    pub(super) fn new(original: f64) -> RequiredRate {
         let required = (original * REQUIRED_SHARE).clamp(REQUIRED_MIN, REQUIRED_MAX);
-        SequentialTest { required, log_ratio: 0.0, runs: 0 }
+        RequiredRate { test: SequentialTest::new(required / RATE_RATIO, required, ERROR), runs: 0 }
     }
 
     /// Adds one run's outcome. Once the test reaches a decision, returns whether the plan fails
     /// often enough.
     pub(super) fn observe(&mut self, failed: bool) -> Option<bool> {
-        let too_rare = self.required / RATE_RATIO;
         self.runs += 1;
-        self.log_ratio += if failed {
-            (self.required / too_rare).ln()
-        } else {
-            ((1.0 - self.required) / (1.0 - too_rare)).ln()
-        };
-
-        let bound = ((1.0 - ERROR) / ERROR).ln();
-        if self.log_ratio >= bound {
-            Some(true)
-        } else if self.log_ratio <= -bound || self.runs >= RUNS_MAX {
-            Some(false)
-        } else {
-            None
-        }
+        self.test.observe(failed).or((self.runs >= RUNS_MAX).then_some(false))
     }
 }
 
@@ -78,7 +63,7 @@ mod tests {
         let mut rng = Seed(11).stream("trials");
         let (mut accepted, mut runs) = (0.0, 0.0);
         for _ in 0..2000 {
-            let mut test = SequentialTest::new(original);
+            let mut test = RequiredRate::new(original);
             let answer = loop {
                 if let Some(answer) = test.observe(rng.random_bool(rate)) {
                     break answer;
@@ -92,8 +77,8 @@ mod tests {
 
     #[test]
     fn a_deterministic_plan_is_decided_in_one_or_two_runs() {
-        assert_eq!(SequentialTest::new(1.0).observe(true), Some(true));
-        let mut never = SequentialTest::new(1.0);
+        assert_eq!(RequiredRate::new(1.0).observe(true), Some(true));
+        let mut never = RequiredRate::new(1.0);
         assert_eq!(never.observe(false), None);
         assert_eq!(never.observe(false), Some(false));
     }
@@ -114,13 +99,13 @@ mod tests {
 
     #[test]
     fn a_test_ends_after_the_maximum_of_runs() {
-        let mut test = SequentialTest::new(0.0);
+        let mut test = RequiredRate::new(0.0);
         for _ in 1..RUNS_MAX {
             // Keep the evidence balanced, so that only the limit can end the test.
-            test.log_ratio = 0.0;
+            test.test = RequiredRate::new(0.0).test;
             assert_eq!(test.observe(false), None);
         }
-        test.log_ratio = 0.0;
+        test.test = RequiredRate::new(0.0).test;
         assert_eq!(test.observe(false), Some(false));
     }
 }
