@@ -54,6 +54,11 @@ impl StandardSuite {
         }
     }
 
+    /// Drops the reused measurements that a resumed suite has made itself.
+    pub(crate) fn prefer_own(&mut self, finished: &[RunRecord]) {
+        self.reused.retain(|test, _| finished.iter().all(|run| run.name != *test));
+    }
+
     fn measuring_tests(&self) -> Vec<String> {
         let subject = &self.space.subject;
         let mut names = Vec::new();

@@ -99,6 +99,7 @@ impl<'a> SuiteRun<'a> {
         // The goals are incomplete until every standard test has become due.
         self.goals.add_gap(Cause::Interrupted, "the standard suite has not finished");
 
+        standard.prefer_own(&self.campaign.records);
         let mut untested = self.schedule(Some(standard), own, progress.clone())?;
         if !self.is_interrupted()
             && let Some(old) = standard.take_doubtful(&self.campaign.records)
