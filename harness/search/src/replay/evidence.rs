@@ -131,6 +131,7 @@ mod tests {
     }
 
     #[test]
+    #[expect(clippy::print_stdout, reason = "`--nocapture` shows the error rates")]
     fn a_bug_in_one_run_of_five_is_called_fixed_at_most_once_in_a_hundred() {
         const PROOFS: usize = 20_000;
         let mut rng = Seed(131).stream("proofs");
