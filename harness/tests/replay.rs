@@ -125,8 +125,15 @@ fn a_proof_uses_the_edited_suite_and_prints_a_test_for_it() {
     fs::write(path.join("kv.yaml"), suite("store")).unwrap();
     program::ends(path, "replay runs/latest", 1, &["kv.yaml has changed"]);
     let prove = "replay runs/latest --prove --old bug=stale-follower-read --out proof";
-    program::ends(path, &format!("{prove} -n 1"), 3, &["1 run: 1", "UNDECIDED"]);
-    program::ends(path, prove, 0, &["PASS fixed", "name: cut-regression"]);
+    program::ends(path, &format!("{prove} -n 1"), 3, &["1 run: 1", "UNDECIDED", "--resume"]);
+    let first = newest(&path.join("proof"));
+    let written = |run: &str| first.join(run).join("events.jsonl").metadata().unwrap().modified();
+    let before = written("cut-new-1").unwrap();
+
+    let resumed = format!("{prove} --resume {}", first.display());
+    program::ends(path, &resumed, 0, &["PASS fixed", "name: cut-regression"]);
+    assert_eq!(written("cut-new-1").unwrap(), before);
+    assert!(written("cut-new-7").is_ok());
 
     let test = fs::read_to_string(newest(&path.join("proof")).join("regression.yaml")).unwrap();
     fs::write(path.join("kv.yaml"), suite("store") + &test).unwrap();

@@ -46,6 +46,7 @@ impl CurrentSuite {
             .map(|name| (name.clone(), given.remove(name).unwrap_or_default()))
             .collect();
         plan.target = target.with_settings(&given, kinds).with_defaults(kinds);
+        keep_crash_strings(&mut plan.target, &recorded.target, kinds);
 
         let test = self.test_for(&recorded.name);
         let name = test.map_or(&recorded.name, |test| &test.name);
@@ -102,6 +103,19 @@ impl CurrentSuite {
             })
         };
         self.suite.tests.iter().filter(is_origin).max_by_key(|test| test.name.len())
+    }
+}
+
+/// Adds the recorded target's `crash` strings to `target`. A failure that we no longer look for would
+/// seem fixed.
+fn keep_crash_strings(target: &mut TargetSpec, recorded: &TargetSpec, kinds: &KnownTargets) {
+    let (Some(now), Some(then)) = (target.kind_in(kinds), recorded.kind_in(kinds)) else { return };
+    let removed = then.launch.crash.iter().filter(|text| !now.launch.crash.contains(text));
+
+    let mut kept = now.clone();
+    kept.launch.crash.extend(removed.cloned());
+    if kept.launch.crash.len() > now.launch.crash.len() {
+        target.own = Some(Arc::new(kept));
     }
 }
 
@@ -172,6 +186,22 @@ pub(super) mod tests {
             suite,
             given,
         }
+    }
+
+    #[test]
+    fn a_crash_string_that_was_removed_still_counts() {
+        let kinds = testing::kinds();
+        let suite = |crash: &str| {
+            format!(
+                "suite: s\ntarget:\n  nodes: 1\n  run: kv {{client}}\n  crash: [{crash}]\n  http:\n    \
+                 read: {{ GET: \"/{{key}}\" }}\n    write: {{ PUT: \"/{{key}}\", body: \"{{value}}\" }}\n\
+                 tests: [{{ name: kill, workload: set }}]"
+            )
+        };
+        let recorded = from_yaml("plan.yaml", &suite("PANIC"), &kinds).unwrap();
+
+        let target = current(&suite("FATAL"), &[]).update(&recorded, &kinds).target;
+        assert_eq!(target.kind_in(&kinds).unwrap().launch.crash, ["FATAL", "PANIC"]);
     }
 
     #[test]

@@ -26,7 +26,7 @@ const FIXED_WINS: f64 = 0.97;
 /// We give up on a build with this many inconclusive runs, if they are most of its runs.
 const INCONCLUSIVE_MAX: usize = 3;
 
-/// The outcomes in the order in which the runs started, with `None` for a run in progress.
+/// The outcomes in the order in which the runs started, with `None` for a run that has not ended.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Evidence {
     /// `None` if there is no old build.
@@ -35,6 +35,20 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
+    /// Returns how many runs of each build prove a fix, if all go as expected.
+    pub(super) fn runs_min(has_old: bool) -> usize {
+        let is_enough = |&runs: &usize| {
+            let old = has_old.then(|| vec![Some(Outcome::Failed); runs]);
+            Evidence { old, new: vec![Some(Outcome::Clean); runs] }.answer().is_some()
+        };
+        (1..).find(is_enough).expect("clean runs prove a fix in the end")
+    }
+
+    /// Returns a build's outcomes.
+    pub(super) fn of_build(&mut self, is_old: bool) -> &mut Vec<Option<Outcome>> {
+        self.old.as_mut().filter(|_| is_old).unwrap_or(&mut self.new)
+    }
+
     /// Returns the answer, or `None` if it takes more runs.
     pub(super) fn answer(&self) -> Option<Answer> {
         if self.new.contains(&Some(Outcome::Failed)) {

@@ -7,8 +7,8 @@ use splitbrain_config::usage::usage;
 use splitbrain_judge::findings::{causes, has_same_cause};
 use splitbrain_judge::measure::rate;
 use splitbrain_record::{
-    Diagnostic, Excuse, Expect, Finding, Goal, Purpose, RunRecord, RunResult, SuitePlan,
-    SuiteRecord, Symptom, page,
+    Diagnostic, Event, Excuse, Expect, Finding, Goal, KnownBug, Purpose, RunRecord, RunResult,
+    SuitePlan, SuiteRecord, Symptom, page,
 };
 use splitbrain_reports::text::{Answer, ProofRun, ReplayOutcome as Outcome};
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -47,6 +47,14 @@ impl OriginalFailure {
             return Err(usage(Diagnostic::new(message, "give the directory of a run that failed")));
         }
         Ok(OriginalFailure { symptom, causes: found.into_iter().cloned().collect() })
+    }
+
+    /// Returns whether this failure is all that an entry tolerates. Other bugs can have the same gate
+    /// or crash as their symptom.
+    fn is_all_that(&self, bug: &KnownBug) -> bool {
+        self.symptom.anomaly().is_some()
+            && bug.symptoms == [self.symptom.clone()]
+            && self.causes.iter().any(|cause| bug.under.is_subset(&cause.faults))
     }
 
     /// Returns what a replay says about this failure. It counts even if `known` tolerates it.
@@ -96,8 +104,13 @@ pub struct Proof {
 }
 
 impl Proof {
-    /// Returns `replay` as an ordinary test on `target`, which ends once `symptom` is proven.
-    pub fn plan(replay: &PlannedRun, target: TargetSpec, symptom: &Symptom) -> PlannedRun {
+    /// Returns `replay` as an ordinary test on `target`, which ends once `failure` is proven.
+    pub fn plan(replay: &PlannedRun, target: TargetSpec, failure: &OriginalFailure) -> PlannedRun {
+        // The failure counts even if it is tolerated, and a run would go on after it.
+        let symptom = &failure.symptom;
+        let mut known = replay.known.clone();
+        known.retain(|bug| !failure.is_all_that(bug));
+
         PlannedRun {
             target,
             purpose: Purpose::Test,
@@ -105,11 +118,17 @@ impl Proof {
             expect: Expect::Pass,
             may_break: Vec::new(),
             control: None,
+            known,
             ..replay.clone()
         }
     }
 
-    /// Runs the builds in turns. Returns the answer and all runs that ended.
+    /// Returns how many runs of each build prove a fix, if all go as expected.
+    pub fn runs_min(&self) -> usize {
+        Evidence::runs_min(self.old.is_some())
+    }
+
+    /// Runs the builds in turns, after any runs that a resumed campaign already has. Returns the answer and all runs that ended.
     pub fn run(
         &self,
         campaign: &mut Campaign<'_>,
@@ -117,7 +136,10 @@ impl Proof {
     ) -> anyhow::Result<(Answer, Vec<ProofRun>)> {
         let evidence = Evidence { old: self.old.as_ref().map(|_| Vec::new()), new: Vec::new() };
         let mut turns = Turns { proof: self, evidence, runs: Vec::new(), progress };
-        campaign.run(&mut turns, Duration::MAX)?;
+        turns.resume(campaign)?;
+        if turns.evidence.answer().is_none() {
+            campaign.run(&mut turns, Duration::MAX)?;
+        }
 
         let Turns { evidence, runs, .. } = turns;
         let has_old = |outcome| runs.iter().any(|run| run.is_old && run.outcome == outcome);
@@ -154,42 +176,70 @@ struct Turns<'a> {
     progress: &'a dyn Fn(&ProofRun),
 }
 
-impl Strategy for Turns<'_> {
-    fn propose(&mut self, _campaign: &Campaign<'_>) -> Option<Proposal> {
-        // The new build goes first, because its first failure ends the proof.
-        let Evidence { old, new } = &mut self.evidence;
-        let (build, plan, outcomes) = match (&self.proof.old, old) {
-            (Some(plan), Some(old)) if old.len() < new.len() => ("old", plan, old),
-            _ => ("new", &self.proof.new, new),
-        };
-        if outcomes.len() >= self.proof.runs_max as usize {
-            return None;
+impl Turns<'_> {
+    /// Counts the runs of an earlier session. A run whose record was not saved is repeated.
+    fn resume(&mut self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
+        let mut unsaved = Vec::new();
+        for trial in &campaign.log.trials {
+            match campaign.records.iter().find(|record| record.name == trial.name) {
+                Some(record) => self.count(trial, record),
+                None => unsaved.push(trial.plan.clone()),
+            }
         }
+        campaign.forget(&unsaved)
+    }
 
-        outcomes.push(None);
-        let number = outcomes.len().to_string();
-        let seed = if self.proof.fresh { plan.seed.child(&number) } else { plan.seed };
-        let name = format!("{}-{build}-{number}", plan.name);
-        let plan = PlannedRun { name, seed, ..plan.clone() };
-        Some(Proposal { plan, parts: vec![build.to_string(), number] })
+    fn count(&mut self, trial: &Trial, record: &RunRecord) {
+        let is_old = trial.has_part("old");
+        let number = trial.parts.last().and_then(|number| number.parse::<usize>().ok());
+        let number = number.expect("we numbered the run");
+        let outcome = self.proof.failure.outcome(record);
+
+        let outcomes = self.evidence.of_build(is_old);
+        outcomes.resize(outcomes.len().max(number), None);
+        outcomes[number - 1] = Some(outcome);
+        self.runs.push(ProofRun { is_old, outcome, record: record.clone(), took: trial.took });
+    }
+}
+
+impl Strategy for Turns<'_> {
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        // The new build goes first, because its first failure ends the proof.
+        let Proof { new, old, runs_max, fresh, .. } = self.proof;
+        let builds = [("new", Some(new)), ("old", old.as_ref())];
+        let turns = (1..=*runs_max).flat_map(|number| builds.map(|build| (number, build)));
+
+        for (number, (build, plan)) in turns {
+            let Some(plan) = plan else { continue };
+            let name = format!("{}-{build}-{number}", plan.name);
+            if campaign.is_untried(&name) {
+                let number = number.to_string();
+                let seed = if *fresh { plan.seed.child(&number) } else { plan.seed };
+                let plan = PlannedRun { name, seed, ..plan.clone() };
+                return Some(Proposal { plan, parts: vec![build.to_string(), number] });
+            }
+        }
+        None
+    }
+
+    fn absorb(&mut self, run: FinishedRun) -> anyhow::Result<Option<FinishedRun>> {
+        // Before its audit, the original failure can look like another: a lost write is a stale read.
+        let is_interrupted = run.events.iter().any(|record| record.event == Event::Interrupted);
+        if is_interrupted && self.proof.failure.outcome(&run.record) != Outcome::Failed {
+            run.directory.remove()?;
+            return Ok(None);
+        }
+        Ok(Some(run))
     }
 
     fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
-        let is_old = run.trial.has_part("old");
-        let number = run.trial.parts.last().and_then(|number| number.parse::<usize>().ok());
-        let outcome = self.proof.failure.outcome(&run.record);
-
-        let Evidence { old, new } = &mut self.evidence;
-        let outcomes = old.as_mut().filter(|_| is_old).unwrap_or(new);
-        outcomes[number.expect("we numbered the run") - 1] = Some(outcome);
-
-        let run = ProofRun { is_old, outcome, record: run.record.clone(), took: run.trial.took };
-        (self.progress)(&run);
-        self.runs.push(run);
+        self.count(&run.trial, &run.record);
+        (self.progress)(self.runs.last().expect("we have just counted it"));
         Files::Keep
     }
 
-    fn observe(&mut self, _campaign: &Campaign<'_>, _trial: &Trial) -> anyhow::Result<Next> {
+    fn observe(&mut self, campaign: &Campaign<'_>, _trial: &Trial) -> anyhow::Result<Next> {
+        campaign.save_unfinished(SuitePlan::default())?;
         Ok(if self.evidence.answer().is_some() { Next::Stop } else { Next::Continue })
     }
 }

@@ -28,6 +28,7 @@ use super::output::{Output, unless_failed};
 use super::{CommandResult, number, print, style, with_pool};
 
 #[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("several").args(["runs", "prove"]).multiple(true))]
 pub(super) struct Args {
     /// Run directory, such as runs/latest/leader-killed, or a suite directory with --only
     #[arg(value_parser = super::results_path())]
@@ -46,8 +47,8 @@ pub(super) struct Args {
     /// Give each replay a new seed: the same faults, but different operations and timing
     #[arg(long)]
     fresh: bool,
-    /// Continue the interrupted replays whose results are in DIR
-    #[arg(long, value_name = "DIR", requires = "runs")]
+    /// Continue the interrupted replays or proof whose results are in DIR
+    #[arg(long, value_name = "DIR", requires = "several")]
     resume: Option<PathBuf>,
     #[command(flatten)]
     output: Output,

@@ -26,12 +26,16 @@ use crate::cli::{CommandResult, Failure, style};
 /// The most runs for each build. A bug that fails one run in five needs 35 on average.
 const RUNS_MAX: u32 = 80;
 
+/// An edit can hide a failure, for example by raising a time limit.
+const EDITED_TARGET: &str = "the target has changed since the recorded run. If that edit is not your \
+                             fix, add --old, to see that the old build still fails with it";
+
 #[derive(clap::Args)]
 #[command(next_help_heading = "Proving a fix")]
 pub(super) struct ProveArgs {
     /// Repeat a failed run on the store as it is now, with the suite's current target, until it is
     /// clear whether the failure is fixed
-    #[arg(long, conflicts_with = "resume")]
+    #[arg(long)]
     pub prove: bool,
     /// Alternate with the old build, which has this setting, such as program=./old/server or
     /// version=3.4. `program` works for any target with a `run` command
@@ -58,6 +62,9 @@ pub(super) fn main(args: &Args, pool: &Pool) -> CommandResult {
     };
     let updated = current.as_ref().filter(|_| !plan.target.runs_commands());
     let plan = updated.map_or(plan.clone(), |current| current.update(&plan, &kinds));
+    if args.proof.old.is_empty() && !is_same_target(&plan.target, &recorded.plan.target) {
+        notes.push(EDITED_TARGET.to_string());
+    }
     let proof = plan_proof(args, &plan, failure, &kinds)?;
 
     let plans: Vec<PlannedRun> = [&proof.new].into_iter().chain(&proof.old).cloned().collect();
@@ -72,11 +79,14 @@ pub(super) fn main(args: &Args, pool: &Pool) -> CommandResult {
         notes.push(format!("the new build has the same program and settings as {other}"));
     }
     notes.iter().for_each(|note| args.output.note(&format!("note: {note}")));
+    let each = if proof.old.is_some() { " of each build" } else { "" };
+    args.output.note(&format!("A fix takes at least {} runs{each}.", proof.runs_min()));
 
     let jobs = if targets.must_run_alone(&proof.new) { Some(1) } else { args.jobs };
-    let log = Log::open(suite::header(&plans, None, plan.seed, None)?, None)?;
+    let resume = args.resume.as_deref();
+    let log = Log::open(suite::header(&plans, None, plan.seed, None)?, resume)?;
     let batch =
-        args.output.batch(pool, targets, format!("{}-proof", plan.name), plan.seed, None)?;
+        args.output.batch(pool, targets, format!("{}-proof", plan.name), plan.seed, resume)?;
     let mut campaign = Campaign::new(Batch { jobs, ..batch }, log)?;
 
     let file_style = style::file(args.output.style);
@@ -123,7 +133,7 @@ fn plan_proof(
         let target: TargetSpec = build_with(&plan.target, &settings, kinds).map_err(|error| {
             Failure::usage(Diagnostic::new(format!("{option}: {}", error.message), error.help))
         })?;
-        Ok(Proof::plan(plan, target, &failure.symptom))
+        Ok(Proof::plan(plan, target, &failure))
     };
 
     let ProveArgs { old, set, .. } = &args.proof;

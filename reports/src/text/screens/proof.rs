@@ -89,7 +89,13 @@ impl ProofRun {
     fn finding(&self) -> String {
         match self.outcome {
             ReplayOutcome::Undecided => self.record.why.clone(),
-            _ => words::finding(&self.record),
+            _ => match self.record.workloads().flat_map(RunRecord::failures).next() {
+                // "A node crashed" would not tell one crash or gate from another.
+                Some(first) if first.symptom.anomaly().is_none() => {
+                    first.message.clone().unwrap_or_else(|| first.what.clone())
+                }
+                _ => words::finding(&self.record),
+            },
         }
     }
 }
@@ -185,16 +191,22 @@ fn meaning(report: &ProofReport<'_>, new: &[&ProofRun]) -> String {
         ),
         Answer::NotFixed => "The new build still has the original failure.".to_string(),
         Answer::FailsDifferently => {
-            "The new build has another failure, which may hide the original one.".to_string()
+            "The new build has another failure, which may hide the original one. If it is a separate \
+             bug, add the `known` entry from its report to the suite, and prove the fix again."
+                .to_string()
         }
         Answer::OldDidNotFail => {
             "The original failure did not recur without the fix, so clean runs prove nothing. Check \
              the old build, or try other seeds with --fresh."
                 .to_string()
         }
+        Answer::Undecided if doubtful > 0 => {
+            format!("{bound} Undecided runs count against a fix, so remove their cause.")
+        }
         Answer::Undecided => format!(
-            "{bound} Undecided runs count against a fix, so remove \
-             their cause, or allow more runs with -n."
+            "It takes more runs. To continue, repeat the command with --resume {}, and raise -n if \
+             it was reached.",
+            words::quoted(&report.suite.directory)
         ),
     }
 }
