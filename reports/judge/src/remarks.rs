@@ -15,7 +15,7 @@ use splitbrain_record::{
 use splitbrain_record::{FaultEnding, Finding};
 
 use crate::facts::Facts;
-use crate::findings::crashes::Sign;
+use crate::findings::crashes::{Crash, Sign};
 use crate::findings::template;
 use crate::measure::{Window, leaders, repeated_write};
 use crate::wording;
@@ -53,6 +53,9 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
     remarks
 }
 
+const PANIC_ADVICE: &str = "to fail a test as soon as a node logs such a line, add a part of it to the \
+                            target, as in `crash: [panicked at]`";
+
 /// Quotes the first panics that the nodes' runtimes reported, and that are no finding. Beside a failure,
 /// a thread that has died is often its cause.
 pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
@@ -71,7 +74,14 @@ pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
         }
         _ => None,
     });
-    panics.take(QUOTED_MAX).collect()
+    let mut remarks: Vec<String> = panics.take(QUOTED_MAX).collect();
+
+    // Without `crash`, a dead thread only shows as a missed time limit, which a busy machine excuses.
+    let is_unlisted = |crash: &Crash| matches!(crash.sign, Sign::Log { is_listed: false, .. });
+    if !remarks.is_empty() && run.crashes.iter().any(is_unlisted) {
+        remarks.push(PANIC_ADVICE.to_string());
+    }
+    remarks
 }
 
 /// Says why the load took much longer than planned.

@@ -156,6 +156,9 @@ fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Mi
 /// Says why a run is undecided or could not start.
 fn obstacle(doc: &mut Document, run: &RunRecord) {
     doc.items("  ", run.why.lines());
+    if run.result == RunResult::Undecided {
+        doc.items("  Note: ", run.remarks.iter().map(|remark| format!("{remark}.")));
+    }
     for workload in run.workloads() {
         assertions::section(doc, workload);
     }
