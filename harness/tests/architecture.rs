@@ -26,7 +26,7 @@ const HARNESS: [&str; 10] = [
     "harness/testbed/src",
     "harness/faults/src",
     "harness/runner/src",
-    "harness/search/src",
+    "harness/campaign/src",
     "harness/install/src",
     "harness/src/cli",
 ];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use splitbrain_search::campaign::trial::Trial;
+use splitbrain_campaign::campaign::trial::Trial;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 use crate::program;

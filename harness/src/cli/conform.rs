@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_campaign::suite::SuiteRun;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::batch::Targets;
 use splitbrain_runner::suite::{conformance, plan};
-use splitbrain_search::suite::SuiteRun;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::{TargetSpec, standalone};
 

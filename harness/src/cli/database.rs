@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use percent_encoding::percent_decode_str;
+use splitbrain_campaign::suite::SuiteRun;
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
@@ -21,7 +22,6 @@ use splitbrain_results::url_password;
 use splitbrain_runner::batch::{Progress, Targets};
 use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_search::suite::SuiteRun;
 use splitbrain_testbed::host::kubernetes;
 use splitbrain_workloads::WORKLOADS;
 

@@ -7,6 +7,11 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_campaign::campaign::Campaign;
+use splitbrain_campaign::campaign::log::Log;
+use splitbrain_campaign::explore::{CRASH_IMAGES, Explorer, Options, RANDOM};
+use splitbrain_campaign::replay::RecordedRun;
+use splitbrain_campaign::subject::Subject;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
@@ -17,11 +22,6 @@ use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_search::campaign::Campaign;
-use splitbrain_search::campaign::log::Log;
-use splitbrain_search::explore::{CRASH_IMAGES, Explorer, Options, RANDOM};
-use splitbrain_search::replay::RecordedRun;
-use splitbrain_search::subject::Subject;
 
 use super::output::{Output, unless_failed};
 use super::program::ProgramArgs;

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use splitbrain_campaign::campaign::log::Kind;
+use splitbrain_campaign::campaign::merge::{self, Results};
+use splitbrain_campaign::explore::outcome;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
-use splitbrain_search::campaign::log::Kind;
-use splitbrain_search::campaign::merge::{self, Results};
-use splitbrain_search::explore::outcome;
 
 use super::output::Output;
 use super::style::{self, StyleArgs};

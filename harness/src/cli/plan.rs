@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use splitbrain_campaign::standard::FAILOVER_ASSUMED;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{self, Suite};
-use splitbrain_search::standard::FAILOVER_ASSUMED;
 use splitbrain_targets::KnownTargets;
 
 use super::{CommandResult, Failure, print, sources, subject};

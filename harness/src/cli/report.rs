@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_campaign::findings::{read_detail, unusual_lines};
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json, page};
 use splitbrain_reports::export::{github, junit, markdown, svg};
@@ -14,7 +15,6 @@ use splitbrain_results::input;
 use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::exchanges::read_proofs;
-use splitbrain_search::findings::{read_detail, unusual_lines};
 
 use super::screen::print_export;
 use super::style::{self, StyleArgs};

@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_campaign::campaign::Campaign;
+use splitbrain_campaign::campaign::log::Log;
+use splitbrain_campaign::replay::RecordedRun;
+use splitbrain_campaign::shrink::{Outcome, Progress, RecordedFailure};
 use splitbrain_config::units::Time;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;
-use splitbrain_search::campaign::Campaign;
-use splitbrain_search::campaign::log::Log;
-use splitbrain_search::replay::RecordedRun;
-use splitbrain_search::shrink::{Outcome, Progress, RecordedFailure};
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, print, style, with_pool};

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
+use splitbrain_campaign::standard::StandardSuite;
+use splitbrain_campaign::subject::{Given, Subject};
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::{self, Run, Suite};
-use splitbrain_search::standard::StandardSuite;
-use splitbrain_search::subject::{Given, Subject};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::DEFAULT_NODES;
 

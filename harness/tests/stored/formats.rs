@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use schemars::{Schema, schema_for};
+use splitbrain_campaign::campaign::log::Header;
+use splitbrain_campaign::campaign::trial::Trial;
+use splitbrain_campaign::explore::outcome::FINDINGS_VERSION;
 use splitbrain_record::{
     CAMPAIGN_VERSION, CrashImage, EVENTS_VERSION, EXCHANGES_VERSION, EventRecord, ExchangesHeader,
     ExchangesLine, SCHEMA_VERSION, SuiteRecord,
 };
 use splitbrain_reports::text::ExploreReport;
-use splitbrain_search::campaign::log::Header;
-use splitbrain_search::campaign::trial::Trial;
-use splitbrain_search::explore::outcome::FINDINGS_VERSION;
 
 use super::{file, is_updating, shape};
 

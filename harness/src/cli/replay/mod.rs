@@ -11,6 +11,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use splitbrain_campaign::campaign::log::Log;
+use splitbrain_campaign::replay::{RecordedRun, ReplayPlan, first_anomaly};
+use splitbrain_campaign::suite::{self, SuiteRun};
 use splitbrain_history::Micros;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate;
@@ -20,9 +23,6 @@ use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::batch::{Batch, Progress, Targets};
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
-use splitbrain_search::campaign::log::Log;
-use splitbrain_search::replay::{RecordedRun, ReplayPlan, first_anomaly};
-use splitbrain_search::suite::{self, SuiteRun};
 
 use super::output::{Output, unless_failed};
 use super::{CommandResult, number, print, style, with_pool};

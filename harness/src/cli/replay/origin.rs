@@ -7,9 +7,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::ArgMatches;
+use splitbrain_campaign::replay::{CurrentSuite, RecordedRun, is_same_target};
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::Assignment;
-use splitbrain_search::replay::{CurrentSuite, RecordedRun, is_same_target};
 use splitbrain_targets::KnownTargets;
 
 use crate::cli::Failure;

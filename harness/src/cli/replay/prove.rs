@@ -2,6 +2,13 @@
 
 use std::path::PathBuf;
 
+use splitbrain_campaign::campaign::Campaign;
+use splitbrain_campaign::campaign::log::Log;
+use splitbrain_campaign::replay::{
+    CurrentSuite, OriginalFailure, PROGRAM, Proof, RecordedRun, ReplayPlan, build_with,
+    is_same_target,
+};
+use splitbrain_campaign::suite;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Diagnostic, TargetRecord};
 use splitbrain_reports::text::{self, Answer, ProofReport};
@@ -10,13 +17,6 @@ use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::settings::Assignment;
-use splitbrain_search::campaign::Campaign;
-use splitbrain_search::campaign::log::Log;
-use splitbrain_search::replay::{
-    CurrentSuite, OriginalFailure, PROGRAM, Proof, RecordedRun, ReplayPlan, build_with,
-    is_same_target,
-};
-use splitbrain_search::suite;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::TargetSpec;
 

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use splitbrain_campaign::campaign::request::Request;
+use splitbrain_campaign::standard::StandardSuite;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Waiver;
 use splitbrain_results::secret::literal::masked_setting;
 use splitbrain_runner::suite::settings::Assignment;
-use splitbrain_search::campaign::request::Request;
-use splitbrain_search::standard::StandardSuite;
 use splitbrain_targets::KnownTargets;
 
 use super::Args;

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use splitbrain_campaign::standard::StandardSuite;
+use splitbrain_campaign::suite::SuiteRun;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge as judge;
 use splitbrain_record::{Diagnostic, Purpose, RunRecord, RunResult, Waiver, units};
@@ -11,8 +13,6 @@ use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_search::standard::StandardSuite;
-use splitbrain_search::suite::SuiteRun;
 use splitbrain_targets::KnownTargets;
 
 use super::prepare::PlannedSuite;

@@ -5,11 +5,11 @@
 
 use std::path::{Path, PathBuf, absolute};
 
+use splitbrain_campaign::campaign::request::Request;
+use splitbrain_campaign::suite::earlier::{Earlier, Failed};
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::batch::selection::Globs;
 use splitbrain_runner::suite::settings::Assignment;
-use splitbrain_search::campaign::request::Request;
-use splitbrain_search::suite::earlier::{Earlier, Failed};
 
 use super::Args;
 use super::choice::{self, Choice};

@@ -1,5 +1,8 @@
 //! Applies the options of `splitbrain run` to one suite, and plans its runs.
 
+use splitbrain_campaign::campaign::log::Log;
+use splitbrain_campaign::standard::StandardSuite;
+use splitbrain_campaign::suite::earlier::Earlier;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, Scenario};
 use splitbrain_runner::batch::Targets;
@@ -9,9 +12,6 @@ use splitbrain_runner::suite::alternatives::Alternatives;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Suite, scenarios, settings};
-use splitbrain_search::campaign::log::Log;
-use splitbrain_search::standard::StandardSuite;
-use splitbrain_search::suite::earlier::Earlier;
 use splitbrain_targets::KnownTargets;
 
 use super::choice::Choice;
@@ -85,7 +85,7 @@ pub(super) fn prepare(
     // `merge` needs that list.
     let runs_of_all_parts = plan_runs(&suite, choice.repeat, seed, kinds)?;
     let mut header =
-        splitbrain_search::suite::header(&runs_of_all_parts, standard.as_ref(), seed, args.part)?;
+        splitbrain_campaign::suite::header(&runs_of_all_parts, standard.as_ref(), seed, args.part)?;
     header.request = Some(choice.request(args, standard.as_ref()));
     let log = Log::open(header, args.resume.as_deref())?;
     if let Some(part) = args.part {
