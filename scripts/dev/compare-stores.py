@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Runs the standard suite on stores with their default settings, and writes the table in docs/stores.md.
+"""Runs the standard suite on a shipped store with its default settings, and writes its row in docs/stores.md.
 
-Usage: scripts/dev/compare-stores.py DIRECTORY [STORE...]
+Usage: scripts/dev/compare-stores.py DIRECTORY STORE
 
-A STORE can be NAME@VERSION. Without a STORE it runs all that are in the table. The runs stay in DIRECTORY. Only the
-rows of the stores that ran are replaced. SPLITBRAIN=FILE names the program.
+The store must be installed. The results stay in DIRECTORY/STORE. A suite that does not finish within 20 minutes is
+stopped, and gets no row. SPLITBRAIN=FILE names the program.
 """
 import json
 import os
@@ -15,96 +15,142 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs/stores.md"
+STORES = ROOT / "workloads/stores"
 PROGRAM = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
-HEADER = "| store | tests passed | lost writes in | other results |\n|---|---|---|---|\n"
+HEADER = "| store | checked for | tests passed | findings |\n|---|---|---|---|\n"
+LIMIT_MINUTES = 20
+# The exit codes for pass, fail and undecided.
+VERDICTS = (0, 1, 3)
 
-# Many stores serve stale reads by default, so we only ask that writes last. A set never overwrites a value, so every
+# These stores claim linearizability with their default settings, so they get every workload that they support.
+LINEARIZABLE = {
+    "antietcd": {},
+    "dqlite-demo": {},
+    "etcd": {"set": {"election-timeout": 300}},
+    "hashicorp-raft": {},
+    "object-store": {
+        "skip": dict.fromkeys(
+            ["crash-images", "io-error", "partial-partition", "one-way-partition"],
+            "the nodes have neither files nor peers",
+        )
+    },
+    "pysyncobj": {},
+    "small-raft": {},
+}
+
+# The others serve stale reads by default, so we only ask that writes last. A set never overwrites a value, so every
 # lost write is found.
-GUARANTEE = {"consistency": "eventual", "workloads": ["set"]}
+DURABLE = {"consistency": "eventual", "workloads": ["set"]}
 # `eventual` needs local reads. A store without them is only read after the load, through its leader.
 FINAL_READ_ONLY = {"workloads": [{"set": {"lists": 0}}]}
-OTHER_GUARANTEES = {
-    "dqlite-demo": FINAL_READ_ONLY,
+DURABLE_VARIANTS = {
     # Kafka has a partition for each key, so it gets the same values in a few logs.
-    "kafka": {"workloads": ["log"]},
+    "kafka": {"nodes": [4], "workloads": ["log"]},
+    "mongodb": {**DURABLE, "set": {"election-timeout": 2000}},
     "nats": {**FINAL_READ_ONLY, "set": {"reads": "leader"}},
     "rabbitmq": FINAL_READ_ONLY,
+    "redis-cluster": {**DURABLE, "skip": {"membership": "a spare becomes a new shard"}},
 }
 
 
 def suite(store):
-    """Returns a suite without tests, whose target has none of our safe settings, exceptions and known bugs."""
-    name, _, version = store.partition("@")
-    explore = {"set": None, "guarantees": [OTHER_GUARANTEES.get(name, GUARANTEE)]}
-    target = {"like": name, "explore": explore, "bugs": None}
-    if version:
-        target["set"] = {"version": version}
+    """Returns a suite without tests, whose target has none of our safe settings and exceptions.
 
-    skip = {"crash-images": "the page has a separate table for crash images"}
-    return json.dumps({"suite": name, "target": target, "skip": skip})
+    The target keeps its `bugs`, which name a failure without tolerating it.
+    """
+    guarantee = {**LINEARIZABLE, **DURABLE_VARIANTS}.get(store, DURABLE)
+    target = {"like": store, "explore": {"set": None, "guarantees": [guarantee]}}
+    return json.dumps({"suite": store, "target": target})
 
 
-def symptom(run):
-    """Returns the worst that a run has shown, given that it did not pass."""
-    found = {kind for judgement in run["judgements"] for kind in judgement["found"]}
-    if found:
-        return "lost-write" if "lost-write" in found else min(found)
+def run_store(store, out):
+    """Runs the suite, and returns its summary. Exits if the suite does not reach a verdict."""
+    out.mkdir(parents=True, exist_ok=True)
+    file = out / f"{store}.yaml"
+    file.write_text(suite(store))
 
-    broken = [check["name"] for check in run["checks"] if "broken" in check["outcome"]]
-    return f"gate `{broken[0]}`" if run["result"] == "fail" else run["result"]
+    with subprocess.Popen([PROGRAM, "run", file, "--seed", "1", "--quiet", "--out", out]) as process:
+        try:
+            code = process.wait(LIMIT_MINUTES * 60)
+        except subprocess.TimeoutExpired:
+            # SIGTERM lets Splitbrain stop its nodes.
+            process.terminate()
+            sys.exit(f"{store} gets no row: its suite did not finish within {LIMIT_MINUTES} minutes")
+
+    if code not in VERDICTS:
+        sys.exit(f"{store} gets no row: Splitbrain exited with code {code}")
+    return json.loads((out / "latest/summary.json").read_text())
 
 
-def run_store(store, directory):
-    """Runs a store, and returns its row."""
-    out = directory / store
-    command = [PROGRAM, "run", "-", "--seed", "1", "--quiet", "--out", out]
-    code = subprocess.run(command, input=suite(store), text=True, stdout=subprocess.DEVNULL).returncode
-    summary = out / "latest/summary.json"
-    if not summary.exists():
-        sys.exit(f"{store} did not run (exit code {code}); is it installed?")
-    return row(store, json.loads(summary.read_text()))
+def recognition(finding):
+    """Says whether a finding looks like a published bug."""
+    issue = finding.get("resembles", {}).get("issue")
+    if issue is None:
+        return "not recognized"
+    if issue.startswith("https://"):
+        return f"looks like a [published bug]({issue})"
+    return f"looks like our own finding: {issue}"
+
+
+def findings(runs):
+    """Returns a line for each kind of failure, with the tests that showed it."""
+    tests = {}
+    for run in runs:
+        if run["result"] == "fail":
+            unexcused = [finding for finding in run.get("findings", []) if "excuse" not in finding]
+            for finding in unexcused:
+                # The inner dictionary is a set that keeps the tests in order.
+                tests.setdefault((finding["symptom"], recognition(finding)), {})[run["name"]] = None
+
+    return [f"`{symptom}` in {', '.join(names)} ({known})" for (symptom, known), names in sorted(tests.items())]
+
+
+def gaps(runs):
+    """Returns a line for each thing that the suite did not establish."""
+    if any(run["name"] == "nothing-breaks" and run["result"] != "pass" for run in runs):
+        return ["the baseline did not pass, so no fault was tested"]
+
+    undecided = [run["name"] for run in runs if run["result"] not in ("pass", "fail")]
+    lines = [f"undecided: {', '.join(undecided)}"] if undecided else []
+    if all(run["name"] != "power-failure" for run in runs):
+        lines.append("power failures not tested")
+    return lines
 
 
 def row(store, summary):
     runs = summary["runs"]
-    page = f"workloads/stores/{store.partition('@')[0]}/README.md"
-    name = f"[{store}](../{page})" if (ROOT / page).exists() else store
-    version = re.search(r"\d[\d.]*", runs[0]["target"].get("version", ""))
-    if version and "@" not in store:
+    page = "README.md" if (STORES / store / "README.md").exists() else "target.yaml"
+    name = f"[{store}](../workloads/stores/{store}/{page})"
+    if version := re.search(r"\d+(\.\d+)+", runs[0]["target"].get("version", "")):
         name += f" {version.group()}"
 
-    tests_by_symptom = {}
-    for run in runs:
-        if run["result"] != "pass":
-            tests_by_symptom.setdefault(symptom(run), []).append(run["name"])
-
+    checked = "linearizability" if store in LINEARIZABLE else "lost writes"
     passed = sum(run["result"] == "pass" for run in runs)
-    lost = ", ".join(tests_by_symptom.pop("lost-write", []))
-    others = [f"{what} in {', '.join(tests)}" for what, tests in tests_by_symptom.items()]
-    if all(run["name"] != "power-failure" for run in runs):
-        others.append("power failures not tested")
-    return f"| {name} | {passed} of {len(runs)} | {lost} | {'; '.join(others)} |\n"
+    lines = (findings(runs) or ["none"]) + gaps(runs)
+    return f"| {name} | {checked} | {passed} of {len(runs)} | {'<br>'.join(lines)} |\n"
 
 
-def read_page():
-    """Returns the text before the table, its rows by store, and the text after it."""
-    before, rest = PAGE.read_text().split(HEADER)
+def with_row(page, store, line):
+    """Returns the page with this row in place of the store's old one."""
+    before, rest = page.split(HEADER)
     table = re.match(r"(\|.*\n)*", rest).group()
-    rows = {re.search(r"[\w@.-]+", line).group(): line for line in table.splitlines(keepends=True)}
-    return before, rows, rest[len(table):]
+    rows = {re.search(r"[\w-]+", old).group(): old for old in table.splitlines(keepends=True)}
+    rows[store] = line
+    return before + HEADER + "".join(rows[name] for name in sorted(rows)) + rest[len(table):]
 
 
 def main():
-    if len(sys.argv) < 2:
+    if len(sys.argv) != 3:
         sys.exit(__doc__)
 
-    for store in sys.argv[2:] or list(read_page()[1]):
-        line = run_store(store, Path(sys.argv[1]))
-        print(line, end="", flush=True)
+    directory, store = sys.argv[1:]
+    shipped = sorted({file.parent.name for file in STORES.glob("*/target.yaml")} - {"builtin"})
+    if store not in shipped:
+        sys.exit(f"`{store}` is not a shipped store; choose one of {', '.join(shipped)}")
 
-        before, rows, after = read_page()
-        rows[store] = line
-        PAGE.write_text(before + HEADER + "".join(rows[name] for name in sorted(rows)) + after)
+    line = row(store, run_store(store, Path(directory) / store))
+    print(line, end="")
+    PAGE.write_text(with_row(PAGE.read_text(), store, line))
 
 
 if __name__ == "__main__":
