@@ -10,9 +10,9 @@ declare -A test_parts=(
   # The kernel mounts damaged images here, so a bug in ext4 or XFS can take the whole machine down.
   [file-systems]=real_file_systems::
   [readme-own-store]=readme::the_described_store
-  [readme-application]=readme::only_asynchronous
-  [readme-redis]=readme::redis
-  [readme-published-bugs]=readme::the_published_bugs
+  [guide-application]=readme::only_asynchronous
+  [guide-redis]=readme::redis
+  [published-bugs]=readme::the_published_bugs
   [tutorial]=docs::the_tutorial
 )
 

@@ -1,4 +1,4 @@
-//! Runs every `splitbrain` command in the README, and checks the result that the README claims for it.
+//! Runs the README's commands and the first examples of the guides, and checks the results that they claim.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -9,14 +9,11 @@ use std::{fs, thread};
 use crate::broken_stores::{FAIL, PASS};
 use crate::program;
 
-/// How a README command starts, its expected exit code, and some text that it must print.
+/// How a page's command starts, its expected exit code, and some text that it must print.
 type Claim = (&'static str, i32, &'static str);
 
-const OWN_STORE: &[Claim] = &[
-    ("init my-store.yaml", PASS, "my-store.yaml"),
-    ("run my-store.yaml", PASS, "no lost writes"),
-    ("explore my-store.yaml", PASS, "no plan violated a guarantee"),
-];
+const OWN_STORE: &[Claim] =
+    &[("init my-store.yaml", PASS, "my-store.yaml"), ("run my-store.yaml", PASS, "no lost writes")];
 
 const OWN_WORKLOAD: &[Claim] = &[
     ("init --example order-numbers", PASS, "order-numbers"),
@@ -29,38 +26,30 @@ const REDIS: &[Claim] = &[
     ("run redis --set wait=0 --only master-killed", FAIL, "acknowledged writes lost"),
 ];
 
-const PUBLISHED_BUGS: &[Claim] = &[
-    ("install etcd pysyncobj hashicorp-raft", PASS, "pysyncobj"),
-    ("run etcd-stale-read", FAIL, "stale read"),
-    ("run pysyncobj --only all-restarted", FAIL, "leader"),
-    ("run hashicorp-raft-bugs", FAIL, "FAIL"),
-];
-
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns the commands in the README's shell blocks and tables.
-fn commands() -> Vec<String> {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap().replace("\\\n", "");
+/// Returns the commands in a page's shell blocks.
+fn commands(page: &str) -> Vec<String> {
+    let text = fs::read_to_string(root().join(page)).unwrap().replace("\\\n", "");
     // A quoted argument continues on an indented line, without a backslash.
-    let readme = readme.replace("\n         ", " ");
+    let text = text.replace("\n         ", " ");
     let mut commands = Vec::new();
 
-    for line in readme.lines() {
-        let in_table = line.strip_suffix("` |").and_then(|row| row.rsplit('`').next());
-        let command = in_table.unwrap_or(line).split("  #").next().unwrap().trim();
+    for line in text.lines() {
+        let command = line.split("  #").next().unwrap().trim();
         commands.extend(command.strip_prefix("splitbrain ").map(String::from));
     }
     commands
 }
 
-/// Runs the README's command for each claim, one after another in the same directory.
-fn verify(claims: &[Claim]) -> tempfile::TempDir {
+/// Runs the page's command for each claim, one after another in the same directory.
+fn verify(page: &str, claims: &[Claim]) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     for (start, code, text) in claims {
-        let command = commands().into_iter().find(|command| command.starts_with(start));
-        run(directory.path(), &command.expect("the README has this command"), *code, text);
+        let command = commands(page).into_iter().find(|command| command.starts_with(start));
+        run(directory.path(), &command.expect("the page has this command"), *code, text);
     }
     directory
 }
@@ -84,23 +73,25 @@ fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
 /// runs it.
 #[test]
 fn every_command_has_a_claim() {
-    let claims = [OWN_STORE, OWN_WORKLOAD, REDIS, PUBLISHED_BUGS].concat();
-    for command in commands() {
-        assert!(claims.iter().any(|(start, ..)| command.starts_with(start)), "{command}");
+    let commands = commands("README.md");
+    for command in &commands {
+        assert!(OWN_STORE.iter().any(|(start, ..)| command.starts_with(start)), "{command}");
     }
-    assert_eq!(commands().len(), claims.len());
+    assert_eq!(commands.len(), OWN_STORE.len());
 }
 
 #[test]
 #[ignore = "it searches for five minutes"]
 fn the_described_store_passes() {
-    verify(OWN_STORE);
+    let directory = verify("README.md", OWN_STORE);
+    let search = "explore my-store.yaml --budget 5m";
+    run(directory.path(), search, PASS, "no plan violated a guarantee");
 }
 
 #[test]
 #[ignore = "it searches for four minutes"]
 fn only_asynchronous_replication_repeats_an_order_number() {
-    let directory = verify(OWN_WORKLOAD);
+    let directory = verify("docs/guides/applications.md", OWN_WORKLOAD);
     let with_raft = "explore store --commands order-numbers --focus kill --budget 2m";
     run(directory.path(), with_raft, PASS, "no plan violated a guarantee");
 }
@@ -108,15 +99,19 @@ fn only_asynchronous_replication_repeats_an_order_number() {
 #[test]
 #[ignore = "it downloads Redis"]
 fn redis_loses_writes() {
-    let directory = verify(REDIS);
+    let directory = verify("docs/guides/databases.md", REDIS);
     run(directory.path(), "logs runs/latest", PASS, "+switch-master");
-    run(directory.path(), "replay runs/latest/master-killed", FAIL, "lost");
+    run(directory.path(), "replay runs/latest/master-killed", FAIL, "acknowledged writes lost");
 }
 
 #[test]
 #[ignore = "it downloads three stores"]
 fn the_published_bugs_reproduce() {
-    verify(PUBLISHED_BUGS);
+    let directory = tempfile::tempdir().unwrap();
+    run(directory.path(), "install etcd pysyncobj hashicorp-raft", PASS, "pysyncobj");
+    run(directory.path(), "run etcd-stale-read", FAIL, "stale read");
+    run(directory.path(), "run pysyncobj --only all-restarted", FAIL, "leader");
+    run(directory.path(), "run hashicorp-raft-bugs", FAIL, "FAIL");
 }
 
 /// Regression test: the example used to record the first node's number again, and so blamed a
