@@ -6,7 +6,7 @@
 # `'driver conform redis'` is the conformance test of a driver.
 # TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
 # SPLITBRAIN=FILE uses that binary instead of building one. splitbrain install installs the stores.
-# The runs stay in DIRECTORY, for update-store-pages.py. Exit 1 when a suite did not pass.
+# The runs stay in DIRECTORY. Exit 1 when a suite did not pass.
 # It also names each passing run in DIRECTORY, of a store with one leader, in which less than half of the
 # operations outside faults succeeded. That is no failure, because a busy machine lowers this share.
 set -eu -o pipefail

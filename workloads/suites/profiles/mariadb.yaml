@@ -1,5 +1,4 @@
-# The tests from the `mariadb` suite on the built-in profiles that imitate it. docs/stores.md
-# compares the two. Here no operator promotes a replica.
+# The tests from the `mariadb` suite on the built-in profiles that imitate it. Here no operator promotes a replica.
 suite: mariadb
 target: { store: { profile: mysql-async } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

@@ -1,5 +1,4 @@
-# The tests from the `nats` suite on the built-in profile that imitates it. docs/stores.md
-# compares the two.
+# The tests from the `nats` suite on the built-in profile that imitates it.
 suite: nats
 target: { store: { profile: raft, set: { reads: leader } } }
 defaults: { clients: 9, rate: 150, duration: 12s, timeout: 1500ms }

@@ -1,5 +1,4 @@
-# The tests from the `postgres` suite on the built-in profile that imitates it. docs/stores.md
-# compares the two.
+# The tests from the `postgres` suite on the built-in profile that imitates it.
 suite: postgres
 target: { store: { profile: postgres-sync } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

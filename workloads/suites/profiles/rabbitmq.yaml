@@ -1,5 +1,4 @@
 # The test from the `rabbitmq` suite with a quorum queue, on the built-in profile that imitates it.
-# docs/stores.md compares the two.
 suite: rabbitmq
 target: { store: { profile: raft } }
 defaults: { clients: 9, rate: 100, duration: 12s, timeout: 2s }

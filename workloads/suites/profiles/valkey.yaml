@@ -1,5 +1,4 @@
-# The tests from the `valkey` suite on the built-in profile that imitates it. docs/stores.md
-# compares the two.
+# The tests from the `valkey` suite on the built-in profile that imitates it.
 suite: valkey
 target: { store: { profile: redis-sentinel } }
 defaults: { clients: 9, rate: 200, duration: 12s, timeout: 1s }

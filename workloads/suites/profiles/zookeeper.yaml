@@ -1,5 +1,4 @@
-# The tests from the `zookeeper` suite on the built-in profile that imitates it. docs/stores.md
-# compares the two.
+# The tests from the `zookeeper` suite on the built-in profile that imitates it.
 suite: zookeeper
 target: { store: { profile: raft } }
 defaults: { clients: 9, rate: 150, duration: 10s, timeout: 1500ms }
