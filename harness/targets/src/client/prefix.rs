@@ -5,9 +5,7 @@
 //! just before encoding the request, so the history still says `r0`.
 
 use async_trait::async_trait;
-use splitbrain_history::operation::{
-    Condition, Key, NodeId, Op, Outcome, Reply, Step, Transaction,
-};
+use splitbrain_history::operation::{Key, NodeId, Op, Outcome, Reply};
 use splitbrain_record::Exchange;
 use splitbrain_results::hash::sha256;
 
@@ -44,32 +42,7 @@ impl KeyPrefix {
     /// Adds this run's prefix to every key in an operation, so that it doesn't touch data left by
     /// earlier runs.
     fn add_to(self, op: &mut Op) {
-        match op {
-            Op::Read { key, .. }
-            | Op::Write { key, .. }
-            | Op::CompareAndSet { key, .. }
-            | Op::Delete { key }
-            | Op::List { prefix: key, .. }
-            | Op::Increment { key, .. }
-            | Op::Add { key, .. }
-            | Op::ReadSiblings { key, .. }
-            | Op::WriteSiblings { key, .. }
-            | Op::Append { key, .. }
-            | Op::ReadList { key, .. }
-            | Op::Enqueue { queue: key, .. }
-            | Op::Dequeue { queue: key, .. }
-            | Op::ReadQueue { queue: key, .. }
-            | Op::Acquire { lock: key, .. }
-            | Op::Renew { lock: key, .. }
-            | Op::Release { lock: key, .. }
-            | Op::Watch { prefix: key, .. }
-            | Op::Send { log: key, .. }
-            | Op::Poll { log: key, .. }
-            | Op::WriteGuarded { resource: key, .. }
-            | Op::ReadGuarded { resource: key, .. } => *key = self.prepend_to(key),
-            Op::Transaction(transaction) => self.add_to_transaction(transaction),
-            Op::Once { op, .. } => self.add_to(op),
-        }
+        op.rename_keys(&|key| self.prepend_to(key));
     }
 
     /// Returns an operation as the store gets it. Emptying a store need not make it forget
@@ -83,22 +56,6 @@ impl KeyPrefix {
             self.add_to(&mut op);
         }
         op
-    }
-
-    fn add_to_transaction(self, transaction: &mut Transaction) {
-        for Condition(key, _) in &mut transaction.conditions {
-            *key = self.prepend_to(key);
-        }
-
-        for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
-            let (Step::Read(key)
-            | Step::ReadList(key)
-            | Step::Write(key, _)
-            | Step::Delete(key)
-            | Step::Increment(key, _)
-            | Step::Append(key, _)) = step;
-            *key = self.prepend_to(key);
-        }
     }
 }
 
@@ -172,7 +129,7 @@ impl Client for PrefixedClient {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::operation::{RequestKey, Value};
+    use splitbrain_history::operation::{Condition, RequestKey, Step, Transaction, Value};
 
     use super::*;
 

@@ -212,37 +212,7 @@ pub(crate) fn asked(operation: &Operation) -> String {
 
 /// Returns the value that the culprit wrote, so that we can show whether a list contains it.
 fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
-    let mut op = &history.operations.get(anomaly.culprit.0 as usize)?.op;
-    while let Op::Once { op: inner, .. } = op {
-        op = inner;
-    }
-
-    match op {
-        Op::Write { value, .. }
-        | Op::CompareAndSet { value, .. }
-        | Op::Append { value, .. }
-        | Op::WriteSiblings { value, .. }
-        | Op::Enqueue { value, .. }
-        | Op::Send { value, .. }
-        | Op::WriteGuarded { value, .. } => Some(*value),
-        Op::Read { .. }
-        | Op::Delete { .. }
-        | Op::List { .. }
-        | Op::ReadList { .. }
-        | Op::Increment { .. }
-        | Op::Add { .. }
-        | Op::ReadSiblings { .. }
-        | Op::Dequeue { .. }
-        | Op::ReadQueue { .. }
-        | Op::Acquire { .. }
-        | Op::Renew { .. }
-        | Op::Release { .. }
-        | Op::ReadGuarded { .. }
-        | Op::Watch { .. }
-        | Op::Poll { .. }
-        | Op::Transaction(_)
-        | Op::Once { .. } => None,
-    }
+    history.operations.get(anomaly.culprit.0 as usize)?.op.sent_value()
 }
 
 /// Formats an operation's outcome. For a list, we show whether it contains `element`.

@@ -168,3 +168,20 @@ fn random_histories_survive_a_round_trip_through_their_file() {
         assert_eq!(jsonl::read(file(&history).as_bytes()).unwrap(), history);
     }
 }
+
+#[test]
+fn an_operation_that_registers_lack_leaves_their_checkers_undecided() {
+    let registers = "c1 n1 10-20 write r=1\nc1 n1 50-60 final read r=1";
+    let verdicts = |lines: &str| {
+        let history = splitbrain_history::testing::history("register", lines);
+        ["linearizable", "lost-write"]
+            .map(|name| (checker(name, "register").check)(&history, Budget::default()).verdict)
+    };
+    assert_eq!(verdicts(registers), [Verdict::Pass; 2]);
+
+    // A write, a read, and a register's own write inside a wrapper.
+    for other in ["renew r 7", "protected r=1", "once q1 write r=2"] {
+        let lines = registers.replace('\n', &format!("\nc2 n1 30-40 {other}\n"));
+        assert_eq!(verdicts(&lines), [Verdict::Unknown; 2], "{other}");
+    }
+}

@@ -6,6 +6,7 @@ pub(crate) mod excerpt;
 pub(crate) mod explanation;
 pub(crate) mod findings;
 pub mod observation;
+pub(crate) mod register_action;
 pub(crate) mod rows;
 pub(crate) mod time;
 mod undecidable;

@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::{History, Operation, OperationId};
 
+use super::register_action::Action;
 use super::time::{LogicalTime, NEVER, begin, end};
 use crate::support::Undecidable;
 
@@ -102,32 +103,7 @@ pub(crate) fn beyond_registers(history: &History) -> Option<Undecidable> {
 /// plain reads, writes, compare-and-sets and deletes, and also `List`, which just reads all
 /// registers with a prefix.
 fn is_beyond_registers(op: &Op) -> bool {
-    match op {
-        Op::Increment { .. }
-        | Op::Add { .. }
-        | Op::ReadSiblings { .. }
-        | Op::WriteSiblings { .. }
-        | Op::Append { .. }
-        | Op::ReadList { .. }
-        | Op::Enqueue { .. }
-        | Op::Dequeue { .. }
-        | Op::ReadQueue { .. }
-        | Op::Acquire { .. }
-        | Op::Renew { .. }
-        | Op::Release { .. }
-        | Op::WriteGuarded { .. }
-        | Op::ReadGuarded { .. }
-        | Op::Watch { .. }
-        | Op::Send { .. }
-        | Op::Poll { .. }
-        | Op::Transaction(_)
-        | Op::Once { .. } => true,
-        Op::Read { .. }
-        | Op::Write { .. }
-        | Op::CompareAndSet { .. }
-        | Op::Delete { .. }
-        | Op::List { .. } => false,
-    }
+    Action::of(op).is_none() && !matches!(op, Op::List { .. })
 }
 
 /// Groups operations by key, in order of first use. Omits local reads, and also prefix reads, which
@@ -237,11 +213,12 @@ impl<'h> Versions<'h> {
             return Err(UnsupportedKey::BeyondRegisters);
         }
         let has_failed = matches!(operation.outcome, Outcome::Fail(_));
-        let value = match &operation.op {
-            Op::Write { value, .. } | Op::CompareAndSet { value, .. } => *value,
+        let value = match Action::of(&operation.op) {
+            Some(Action::Write(Some(value)) | Action::CompareAndSet(_, value)) => value,
             // After a delete, finding the key absent no longer identifies the initial version.
-            Op::Delete { .. } if !has_failed => return Err(UnsupportedKey::Deletes),
-            _ => return Ok(()),
+            Some(Action::Write(None)) if !has_failed => return Err(UnsupportedKey::Deletes),
+            // Only a `List` gets here without an action.
+            Some(Action::Read | Action::Write(None)) | None => return Ok(()),
         };
 
         let was_refused = matches!(operation.reply(), Some(Reply::Compared { swapped: false, .. }));

@@ -268,6 +268,34 @@ fn is_linearizable(consistency: &Consistency) -> bool {
     *consistency == Consistency::Linearizable
 }
 
+/// A pattern that matches each operation with a single key or prefix, and binds it to `$key`.
+macro_rules! with_one_key {
+    ($key:ident) => {
+        Op::Read { key: $key, .. }
+            | Op::Write { key: $key, .. }
+            | Op::CompareAndSet { key: $key, .. }
+            | Op::Delete { key: $key }
+            | Op::List { prefix: $key, .. }
+            | Op::Increment { key: $key, .. }
+            | Op::Add { key: $key, .. }
+            | Op::ReadSiblings { key: $key, .. }
+            | Op::WriteSiblings { key: $key, .. }
+            | Op::Append { key: $key, .. }
+            | Op::ReadList { key: $key, .. }
+            | Op::Enqueue { queue: $key, .. }
+            | Op::Dequeue { queue: $key, .. }
+            | Op::ReadQueue { queue: $key, .. }
+            | Op::Acquire { lock: $key, .. }
+            | Op::Renew { lock: $key, .. }
+            | Op::Release { lock: $key, .. }
+            | Op::Watch { prefix: $key, .. }
+            | Op::Send { log: $key, .. }
+            | Op::Poll { log: $key, .. }
+            | Op::WriteGuarded { resource: $key, .. }
+            | Op::ReadGuarded { resource: $key, .. }
+    };
+}
+
 impl Op {
     /// Returns a transaction without conditions.
     pub fn transaction(steps: Vec<Step>) -> Op {
@@ -314,28 +342,7 @@ impl Op {
         /// The key for a transaction without steps.
         static NOTHING: LazyLock<Key> = LazyLock::new(|| Key::new(""));
         match self {
-            Op::Read { key, .. }
-            | Op::Write { key, .. }
-            | Op::CompareAndSet { key, .. }
-            | Op::Delete { key }
-            | Op::List { prefix: key, .. }
-            | Op::Increment { key, .. }
-            | Op::Add { key, .. }
-            | Op::ReadSiblings { key, .. }
-            | Op::WriteSiblings { key, .. }
-            | Op::Append { key, .. }
-            | Op::ReadList { key, .. }
-            | Op::Enqueue { queue: key, .. }
-            | Op::Dequeue { queue: key, .. }
-            | Op::ReadQueue { queue: key, .. }
-            | Op::Acquire { lock: key, .. }
-            | Op::Renew { lock: key, .. }
-            | Op::Release { lock: key, .. }
-            | Op::Watch { prefix: key, .. }
-            | Op::Send { log: key, .. }
-            | Op::Poll { log: key, .. }
-            | Op::WriteGuarded { resource: key, .. }
-            | Op::ReadGuarded { resource: key, .. } => key,
+            with_one_key!(key) => key,
             Op::Transaction(transaction) => transaction.then.first().map_or(&NOTHING, Step::key),
             Op::Once { op, .. } => op.key(),
         }
@@ -354,6 +361,15 @@ impl Op {
         }
     }
 
+    /// Replaces every key and every prefix that the operation names with `rename`'s result.
+    pub fn rename_keys(&mut self, rename: &impl Fn(&Key) -> Key) {
+        match self {
+            with_one_key!(key) => *key = rename(key),
+            Op::Transaction(transaction) => transaction.rename_keys(rename),
+            Op::Once { op, .. } => op.rename_keys(rename),
+        }
+    }
+
     /// Returns the keys that the operation tried to change. This includes a rejected write's keys,
     /// because a buggy store may apply a write that it claims to reject.
     pub fn written_keys(&self, outcome: &Outcome) -> Vec<&Key> {
@@ -368,6 +384,37 @@ impl Op {
             | Op::Append { value, .. } => Some(Some(value)),
             Op::Delete { .. } => Some(None),
             _ => None,
+        }
+    }
+
+    /// Returns the value that the request carries, for any data type. A transaction has no single
+    /// value.
+    pub fn sent_value(&self) -> Option<Value> {
+        match self {
+            Op::Write { value, .. }
+            | Op::CompareAndSet { value, .. }
+            | Op::Append { value, .. }
+            | Op::WriteSiblings { value, .. }
+            | Op::Enqueue { value, .. }
+            | Op::Send { value, .. }
+            | Op::WriteGuarded { value, .. } => Some(*value),
+            Op::Once { op, .. } => op.sent_value(),
+            Op::Read { .. }
+            | Op::Delete { .. }
+            | Op::List { .. }
+            | Op::ReadList { .. }
+            | Op::Increment { .. }
+            | Op::Add { .. }
+            | Op::ReadSiblings { .. }
+            | Op::Dequeue { .. }
+            | Op::ReadQueue { .. }
+            | Op::Acquire { .. }
+            | Op::Renew { .. }
+            | Op::Release { .. }
+            | Op::ReadGuarded { .. }
+            | Op::Watch { .. }
+            | Op::Poll { .. }
+            | Op::Transaction(_) => None,
         }
     }
 

@@ -125,6 +125,23 @@ impl Transaction {
         };
         branches.into_iter().flatten()
     }
+
+    /// Renames the keys of all conditions and steps, for [`Op::rename_keys`].
+    pub(super) fn rename_keys(&mut self, rename: &impl Fn(&Key) -> Key) {
+        for Condition(key, _) in &mut self.conditions {
+            *key = rename(key);
+        }
+
+        for step in self.then.iter_mut().chain(&mut self.otherwise) {
+            let (Step::Read(key)
+            | Step::ReadList(key)
+            | Step::Write(key, _)
+            | Step::Delete(key)
+            | Step::Increment(key, _)
+            | Step::Append(key, _)) = step;
+            *key = rename(key);
+        }
+    }
 }
 
 impl fmt::Display for Transaction {

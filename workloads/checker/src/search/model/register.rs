@@ -1,10 +1,11 @@
 //! Registers with read, write, compare-and-set and delete. Unlike the fast algorithms in
 //! [`crate::linearizable`], this model allows repeated values.
 
-use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
+use splitbrain_history::operation::{Key, Outcome, Reason, Reply, Value};
 use splitbrain_history::{History, Operation, OperationId};
 
 use crate::search::model::{Call, CallOf, CallView, Model};
+pub use crate::support::register_action::Action;
 
 /// Independent registers, one per key, all initially absent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,17 +18,6 @@ pub struct Input {
     pub key: Key,
     /// The operation.
     pub action: Action,
-}
-
-/// An operation on a register. `None` means absent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Action {
-    /// Reads the value.
-    Read,
-    /// Writes a value, or deletes it.
-    Write(Option<Value>),
-    /// Writes the second value if the register holds the first.
-    CompareAndSet(Option<Value>, Value),
 }
 
 /// A register's response.
@@ -216,7 +206,7 @@ fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
     if operation.op.is_local() {
         return None;
     }
-    let action = to_action(&operation.op)?;
+    let action = Action::of(&operation.op)?;
 
     let is_swap = matches!(action, Action::CompareAndSet(..));
     let output = match &operation.outcome {
@@ -245,34 +235,4 @@ fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
         began: operation.invoked.seq,
         ended: operation.ended(),
     })
-}
-
-/// Returns `None` for an operation that registers don't support.
-fn to_action(op: &Op) -> Option<Action> {
-    match op {
-        Op::Read { .. } => Some(Action::Read),
-        Op::Write { value, .. } => Some(Action::Write(Some(*value))),
-        Op::Delete { .. } => Some(Action::Write(None)),
-        Op::CompareAndSet { expect, value, .. } => Some(Action::CompareAndSet(*expect, *value)),
-        Op::List { .. }
-        | Op::Increment { .. }
-        | Op::Add { .. }
-        | Op::ReadSiblings { .. }
-        | Op::WriteSiblings { .. }
-        | Op::Append { .. }
-        | Op::ReadList { .. }
-        | Op::Enqueue { .. }
-        | Op::Dequeue { .. }
-        | Op::ReadQueue { .. }
-        | Op::Acquire { .. }
-        | Op::Renew { .. }
-        | Op::Release { .. }
-        | Op::WriteGuarded { .. }
-        | Op::ReadGuarded { .. }
-        | Op::Watch { .. }
-        | Op::Send { .. }
-        | Op::Poll { .. }
-        | Op::Transaction(_)
-        | Op::Once { .. } => None,
-    }
 }
