@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{SeekFrom, seek};
 use tar::{Builder, Header};
 
-use super::abandoned::CLAIM;
+use super::claim::CLAIM;
 use super::nofollow::{Access, Dir};
 use super::secret::Scope;
 use super::tree::walk;

@@ -37,11 +37,15 @@ use splitbrain_disk::damage::COPIES;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::RunRecord;
 
-use super::abandoned::{self, InUseGuard};
+use super::claim::claim;
+use super::in_use::InUseGuard;
 use super::logs::{self, LOGS};
 use super::nofollow::{self, Dir};
 use super::sparse::{self, shrink};
-use super::{compressed, latest, private, secret};
+use super::{compressed, private, secret};
+
+/// The name of the link to the newest results.
+pub(crate) const LATEST: &str = "latest";
 
 pub(crate) const NODES: &str = "nodes";
 /// The subdirectory for the assertion files in a node's directory.
@@ -136,7 +140,7 @@ impl SuiteDirectory {
 
         let directory = SuiteDirectory::at(out).inner(&name);
         let dir = directory.location.open()?;
-        abandoned::claim(&dir)?;
+        claim(&dir)?;
         Ok(SuiteDirectory { in_use: Some(Arc::new(InUseGuard::mark(dir)?)), ..directory })
     }
 
@@ -153,7 +157,7 @@ impl SuiteDirectory {
     ///
     /// If `latest` exists and isn't one of our links.
     pub fn link_as_latest(&self) -> io::Result<()> {
-        let latest = self.path.with_file_name(latest::NAME);
+        let latest = self.path.with_file_name(LATEST);
         let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
         if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
             return Err(io::Error::other("it exists, and Splitbrain did not create it"));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::fs::{Timespec, Timestamps, UTIME_NOW, futimens};
 
-use super::abandoned::{self, CLAIM};
+use super::claim::{self, CLAIM};
 use super::nofollow::{Access, Dir};
 use super::tree::walk;
 
@@ -58,7 +58,7 @@ fn has_later_change(dir: &Dir) -> io::Result<bool> {
 
     let sealed = modified(&dir.entry(CLAIM)?.metadata()?);
     let finished =
-        if abandoned::expects_seal(dir) { sealed } else { sealed.max(last_written + AFTERMATH) };
+        if claim::expects_seal(dir) { sealed } else { sealed.max(last_written + AFTERMATH) };
     Ok(last_change > finished)
 }
 

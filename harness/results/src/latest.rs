@@ -5,17 +5,14 @@
 
 use std::path::{Path, PathBuf};
 
-use super::directory::{SuiteDirectory, created_at};
-
-/// The link's name.
-pub(crate) const NAME: &str = "latest";
+use super::directory::{LATEST, SuiteDirectory, created_at};
 
 /// Returns the directory that the user means by `path`. `runs` and a missing `runs/latest` both
 /// mean the latest results in `runs`. Any other path is returned unchanged.
 pub fn resolve(path: &Path) -> PathBuf {
     let mut resolved = PathBuf::new();
     for name in path {
-        let is_link_missing = name == NAME && !resolved.join(NAME).is_dir();
+        let is_link_missing = name == LATEST && !resolved.join(LATEST).is_dir();
         if is_link_missing && let Some(newest) = newest_in(&resolved) {
             resolved = newest;
         } else {
@@ -26,8 +23,8 @@ pub fn resolve(path: &Path) -> PathBuf {
     if SuiteDirectory::open(&resolved).is_some() {
         return resolved;
     }
-    if SuiteDirectory::open(&resolved.join(NAME)).is_some() {
-        return resolved.join(NAME);
+    if SuiteDirectory::open(&resolved.join(LATEST)).is_some() {
+        return resolved.join(LATEST);
     }
     newest_in(&resolved).unwrap_or(resolved)
 }

@@ -11,11 +11,13 @@
 pub mod abandoned;
 pub mod archive;
 mod changes;
+pub mod claim;
 pub mod compressed;
 pub mod damage;
 pub mod directory;
 mod edited;
 pub mod hash;
+pub mod in_use;
 pub mod input;
 pub mod latest;
 pub mod log_cap;

@@ -10,10 +10,10 @@ use nix::unistd::geteuid;
 use splitbrain_config::usage::usage;
 use splitbrain_record::{Diagnostic, RunResult, SuiteRecord};
 
-use super::directory::{SuiteDirectory, created_at};
+use super::directory::{LATEST, SuiteDirectory, created_at};
 use super::nofollow::Dir;
 use super::sparse::on_disk;
-use super::{abandoned, edited, latest};
+use super::{claim, edited, in_use, latest};
 
 /// The results of one earlier command.
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
         runs.push(StoredRun {
             name,
             summary: SuiteDirectory::at(&path).read_summary().ok(),
-            running: abandoned::writer(&path).is_some_and(|writer| writer.alive),
+            running: in_use::writer(&path).is_some_and(|writer| writer.alive),
             bytes: on_disk(&path),
         });
     }
@@ -89,7 +89,7 @@ pub struct Retention {
 impl Retention {
     /// Returns the results that this policy doesn't keep. `runs` is the [`list`] of `out`.
     pub fn outdated<'a>(self, out: &Path, runs: &'a [StoredRun]) -> Vec<&'a StoredRun> {
-        let latest = latest::resolve(&out.join(latest::NAME)).canonicalize().unwrap_or_default();
+        let latest = latest::resolve(&out.join(LATEST)).canonicalize().unwrap_or_default();
         let mut expired = self.expired(runs, Local::now().naive_local());
         expired.retain(|run| latest.file_name() != Some(run.name.as_ref()));
         expired
@@ -113,7 +113,7 @@ impl StoredRun {
     /// copy, not renamed and not edited. No other may be removed.
     pub fn is_untouched(&self, out: &Path) -> bool {
         let Ok(dir) = Dir::open(&out.join(&self.name)) else { return false };
-        abandoned::is_ours(&dir) && !self.is_renamed() && !edited::is_edited(&dir)
+        claim::is_ours(&dir) && !self.is_renamed() && !edited::is_edited(&dir)
     }
 
     /// Returns whether the user has changed the words after the timestamp, as in `…-release-keep`.

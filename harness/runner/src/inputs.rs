@@ -12,7 +12,7 @@ use std::time::SystemTime;
 use parking_lot::Mutex;
 use serde_json::Value as Json;
 use splitbrain_record::FileHashes;
-use splitbrain_results::abandoned::CLAIM;
+use splitbrain_results::claim::CLAIM;
 use splitbrain_results::hash::hash;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::anchor::is_code;

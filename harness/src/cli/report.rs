@@ -9,8 +9,8 @@ use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json, page};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
-use splitbrain_results::abandoned::{self, Writer};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::in_use::{self, Writer};
 use splitbrain_results::input;
 use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::{read_events, read_history};
@@ -127,7 +127,7 @@ fn text_report(
     let load = |run: &_| detail_with_logs(directory, run);
     let style = style::stdout(style_args);
 
-    match abandoned::writer(directory.path()) {
+    match in_use::writer(directory.path()) {
         // If the user asked for a single run, that run has finished even if its suite has not.
         Some(Writer { process, alive }) if is_suite => {
             let begun = unfinished_runs(directory, &summary);

@@ -15,7 +15,7 @@ use splitbrain_record::{
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::nofollow::stays_below;
 use splitbrain_results::sparse::{Links, copy};
-use splitbrain_results::{abandoned, summary};
+use splitbrain_results::{in_use, summary};
 
 use super::log::{Kind, Log};
 
@@ -58,7 +58,7 @@ impl Results {
                 "`splitbrain run SUITE --part 1/3 --seed 7` runs the first of three parts",
             ));
         }
-        if abandoned::writer(directory.path()).is_some_and(|writer| writer.alive) {
+        if in_use::writer(directory.path()).is_some_and(|writer| writer.alive) {
             let help = "merge the parts when all have finished";
             return Err(Diagnostic::new(format!("{path} is still running"), help));
         }
