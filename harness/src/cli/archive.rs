@@ -9,7 +9,8 @@ use splitbrain_record::{Diagnostic, units};
 use splitbrain_results::archive::{self, LeftOut};
 use splitbrain_results::secret;
 
-use super::{CommandResult, Failure, print};
+use super::failure::{CommandResult, Failure};
+use super::screen::print;
 
 /// We name this many of the files that we left out. A killed search can have hundreds.
 const NAMED_MAX: usize = 20;

@@ -12,8 +12,10 @@ use splitbrain_runner::suite::{conformance, plan};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::{TargetSpec, standalone};
 
+use super::failure::{CommandResult, Failure};
 use super::output::Output;
-use super::{CommandResult, Failure, sources, with_pool};
+use super::pool::with_pool;
+use super::sources;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

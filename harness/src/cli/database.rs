@@ -25,8 +25,11 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::kubernetes;
 use splitbrain_workloads::WORKLOADS;
 
+use super::failure::{CommandResult, Failure};
 use super::output::{Output, command_line};
-use super::{CommandResult, Failure, eprint, report, sources, with_pool};
+use super::pool::with_pool;
+use super::screen::eprint;
+use super::{results, sources};
 
 /// Options whose values may contain a password, so we never save them.
 const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
@@ -135,7 +138,7 @@ fn measure(
         .iter()
         .any(|code| *code as u8 == summary.exit_code);
     let run = summary.runs.first()?.workloads().find(|run| has_ended && run.commands.is_empty())?;
-    let detail = report::detail(directory, run)?;
+    let detail = results::detail(directory, run)?;
     let hosts = urls.iter().map(|url| secret::masked(&host_in(url))).collect();
     Some(summarize(run, &detail.history, &detail.events, hosts))
 }

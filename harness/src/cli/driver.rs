@@ -6,7 +6,9 @@ use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::probe::driver;
 
-use super::{CommandResult, Failure, print, with_pool};
+use super::failure::{CommandResult, Failure};
+use super::pool::with_pool;
+use super::screen::print;
 
 #[derive(clap::Subcommand)]
 pub(super) enum DriverAction {

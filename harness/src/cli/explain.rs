@@ -10,8 +10,9 @@ use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
 use splitbrain_targets::loading::catalog;
 
+use super::failure::{CommandResult, Failure};
+use super::screen::print;
 use super::topics::{self, Category, Topic, terms};
-use super::{CommandResult, Failure, print};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -23,10 +23,14 @@ use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
 
+use super::arguments::number;
+use super::failure::{CommandResult, Failure};
 use super::output::{Output, unless_failed};
+use super::pool::with_pool;
 use super::program::ProgramArgs;
+use super::screen::{eprint, print};
 use super::subject::SubjectArgs;
-use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
+use super::{shrink, style};
 
 /// We shrink only if at least `SHRINK_MIN` is left in the budget, and for at most `SHRINK_MAX`.
 const SHRINK_MIN: Time = Time::from_secs(60);

@@ -12,6 +12,8 @@ use splitbrain_record::{Cause, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_results::directory::SuiteDirectory;
 
+use super::screen::{eprint, print};
+
 /// The directory where this command writes its summary.
 static RESULTS: Mutex<Option<PathBuf>> = Mutex::new(None);
 
@@ -31,9 +33,9 @@ pub(super) fn reconcile(code: ExitCode) -> ExitCode {
     let code = amend(&mut summary, code);
     if summary.exit_code != announced {
         if let Err(error) = directory.write_summary(&summary) {
-            super::eprint(&format!("error: {error:#}"));
+            eprint(&format!("error: {error:#}"));
         }
-        super::print(&text::verdict(summary.exit_code, &summary.exit_reason, &Style::default()));
+        print(&text::verdict(summary.exit_code, &summary.exit_reason, &Style::default()));
     }
     code
 }

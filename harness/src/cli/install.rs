@@ -13,7 +13,10 @@ use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::{self, Suite};
 use splitbrain_targets::installed::Package;
 
-use super::{CommandResult, Failure, eprint, print, sources, style, with_notifying_pool};
+use super::failure::{CommandResult, Failure};
+use super::pool::with_notifying_pool;
+use super::screen::{eprint, print};
+use super::{sources, style};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

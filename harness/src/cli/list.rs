@@ -8,8 +8,9 @@ use splitbrain_runner::suite;
 use splitbrain_targets::embedded;
 use splitbrain_targets::loading::catalog;
 
+use super::failure::{CommandResult, Failure};
+use super::screen::print;
 use super::topics::{self, Category, Topic};
-use super::{CommandResult, Failure, print};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

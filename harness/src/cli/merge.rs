@@ -9,9 +9,11 @@ use splitbrain_campaign::explore::outcome;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 
+use super::arguments::results_path;
+use super::failure::CommandResult;
 use super::output::Output;
+use super::screen::print;
 use super::style::{self, StyleArgs};
-use super::{CommandResult, print};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -24,7 +26,7 @@ The parts of `explore --part` are merged in the same way.
 If a part is missing, the exit code is 3 (undecided), or 1 if another part failed.")]
 pub(super) struct Args {
     /// Result directories of all parts; they are copied, not changed
-    #[arg(value_name = "DIR", required = true, value_parser = super::results_path())]
+    #[arg(value_name = "DIR", required = true, value_parser = results_path())]
     parts: Vec<PathBuf>,
     /// Directory for the results
     #[arg(long, value_name = "DIR", default_value = "runs")]

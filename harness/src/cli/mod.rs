@@ -5,9 +5,13 @@
 //! call `plan::main`. If the suite is invalid, that function returns a `Failure`, so we print its
 //! message and exit with its code.
 //!
+//! This file only parses and dispatches, and no module imports from it. The commands share
+//! `arguments`, `failure`, `pool`, `results`, `output` and `screen`, among others.
+//!
 //! No other layer prints. Reports go to stdout, while progress and errors go to stderr.
 
 mod archive;
+mod arguments;
 mod check;
 mod cluster;
 mod conform;
@@ -15,6 +19,7 @@ mod database;
 mod driver;
 mod explain;
 mod explore;
+mod failure;
 mod final_code;
 mod init;
 mod install;
@@ -24,11 +29,13 @@ mod merge;
 mod output;
 mod panic;
 mod plan;
+mod pool;
 mod program;
 mod progress;
 mod prune;
 mod replay;
 mod report;
+mod results;
 mod run;
 mod screen;
 mod shrink;
@@ -38,23 +45,14 @@ mod subject;
 mod topics;
 mod validate;
 
-use std::fmt::Display;
-use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
-use splitbrain_config::DocumentError;
-use splitbrain_config::usage::UsageError;
-use splitbrain_history::InvalidValue;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
-use splitbrain_results::latest;
 use splitbrain_runner::panics;
-use splitbrain_runner::pool::{Aborted, Pool};
 
+use self::failure::CommandResult;
 use self::screen::{STDOUT_FAILED, eprint, print};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
@@ -178,104 +176,6 @@ struct ForwardedArgs {
     arguments: Vec<String>,
 }
 
-/// The `--jobs` option, for commands that can run several clusters at once.
-#[derive(Clone, Copy, clap::Args)]
-struct JobsArg {
-    /// Number of clusters to run in parallel; with too few CPUs they slow each other down
-    #[arg(short, long, value_name = "K", default_value_t = 1, value_parser = number(1..=8))]
-    jobs: u32,
-}
-
-/// Returns a parser for a number in `range`. We don't use clap's parser, because its messages use
-/// Rust jargon.
-fn number(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, InvalidValue> + Clone {
-    move |text| {
-        let number = text.parse().ok().filter(|number| range.contains(number));
-        number.ok_or_else(|| {
-            InvalidValue::new(
-                format!("a whole number from {} to {}", range.start(), range.end()),
-                text,
-            )
-        })
-    }
-}
-
-/// Returns a parser for the path of earlier results, which also finds `latest`.
-fn results_path() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().map(|path| latest::resolve(&path))
-}
-
-/// A command's error: a message for stderr and an exit code.
-struct Failure {
-    code: ExitCode,
-    text: String,
-}
-
-impl Failure {
-    fn new(code: ExitCode, text: impl Into<String>) -> Failure {
-        Failure { code, text: text.into() }
-    }
-
-    /// Creates a failure with the text `error: {problem}`.
-    fn error(code: ExitCode, problem: impl Display) -> Failure {
-        Failure::new(code, format!("error: {problem}"))
-    }
-
-    fn usage(problem: impl Display) -> Failure {
-        Failure::error(ExitCode::Usage, problem)
-    }
-
-    /// Creates the failure for an invalid suite or target file.
-    fn invalid_document(error: &DocumentError) -> Failure {
-        Failure::new(ExitCode::Usage, error.render(style::stderr_color()))
-    }
-}
-
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Failure {
-        if let Some(error) = error.downcast_ref::<DocumentError>() {
-            Failure::invalid_document(error)
-        } else if error.is::<UsageError>() {
-            Failure::usage(error)
-        } else if error.is::<Aborted>() {
-            // `with_pool` replaces this code with the signal's exit code.
-            Failure::new(ExitCode::Interrupted, error.to_string())
-        } else {
-            Failure::new(ExitCode::Environment, format!("error: {error:#}"))
-        }
-    }
-}
-
-impl From<Diagnostic> for Failure {
-    fn from(error: Diagnostic) -> Failure {
-        anyhow::Error::from(error).into()
-    }
-}
-
-type CommandResult = Result<ExitCode, Failure>;
-
-/// Runs a command that starts clusters, and kills all their processes afterwards.
-fn with_pool(workers: u32, command: &dyn Fn(&Pool) -> CommandResult) -> CommandResult {
-    with_notifying_pool(workers, eprint, command)
-}
-
-/// Like [`with_pool`], but calls `notify` with a message when a signal arrives.
-fn with_notifying_pool(
-    workers: u32,
-    notify: fn(&str),
-    command: &dyn Fn(&Pool) -> CommandResult,
-) -> CommandResult {
-    let pool = Pool::start(workers, notify)?;
-    let result = match command(&pool) {
-        Err(Failure { code: ExitCode::Interrupted, .. }) => Ok(ExitCode::Undecided),
-        result => result,
-    };
-
-    let signals = pool.signals.clone();
-    pool.shutdown()?;
-    result.map(|code| signals.exit_code(code))
-}
-
 /// Returns the clap command definition.
 pub fn command() -> clap::Command {
     // clap cannot group subcommands, so we put the grouped list into the help template ourselves.
@@ -387,7 +287,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Action::Driver(driver::DriverAction::Conform(args)) => conform::main(&args, verbose > 0),
         Action::Report(args) => report::main(&args, verbose > 0),
         Action::Logs(args) => logs::main(&args),
-        Action::Replay(args) => replay::main(&args),
+        Action::Replay(args) => replay::main(&args, &self::command()),
         Action::Shrink(args) => shrink::main(&args),
         Action::Cluster(cluster::ClusterAction::Up(args)) => cluster::up::main(&args, verbose > 0),
         Action::Cluster(cluster::ClusterAction::Show(args)) => cluster::show(&args),

@@ -15,8 +15,9 @@ use splitbrain_results::secret::{self, literal};
 use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
 use splitbrain_runner::pool::Pool;
 
+use super::screen::{self, eprint, print};
 use super::style::{self, StyleArgs};
-use super::{eprint, print, progress, report, screen};
+use super::{progress, results};
 
 /// The options for results and progress.
 #[derive(Clone, clap::Args)]
@@ -43,7 +44,7 @@ impl Output {
         resume: Option<&Path>,
     ) -> anyhow::Result<Batch<'a>> {
         for pods in targets.survey()? {
-            super::eprint(&pods);
+            eprint(&pods);
         }
 
         // The first results repeat the settings, so their passwords must be masked from now on.
@@ -160,7 +161,7 @@ impl Output {
         let runs = directory.read_summary().map(|summary| summary.runs).unwrap_or_default();
         for run in runs.iter().filter(|run| run.result == RunResult::Fail) {
             // A search only keeps the files for some of its runs.
-            if let Some(detail) = report::detail(directory, run) {
+            if let Some(detail) = results::detail(directory, run) {
                 directory::write_masked(
                     &directory.run(&run.directory).timeline(),
                     svg::run(run, &detail),
@@ -188,7 +189,7 @@ impl Output {
         summary: &SuiteRecord,
         verbose: bool,
     ) -> anyhow::Result<()> {
-        let detail = |run: &_| report::detail_with_logs(directory, run);
+        let detail = |run: &_| results::detail_with_logs(directory, run);
         let render = if verbose { text::suite } else { text::brief };
         print(&render(summary, &detail, &style::stdout(self.style)));
 
@@ -205,7 +206,7 @@ impl Output {
         if run.judgements.iter().all(|judgement| judgement.anomalies.is_empty()) {
             return Ok(());
         }
-        let Some(detail) = report::detail(suite, run) else { return Ok(()) };
+        let Some(detail) = results::detail(suite, run) else { return Ok(()) };
 
         let render = || text::counterexample(run, &detail, &style::file(self.style));
         if let Some(counterexample) = text::with_width(None, render) {

@@ -5,11 +5,13 @@ use std::fmt::Display;
 
 use splitbrain_runner::panics;
 
+use super::screen::eprint;
+
 /// Replaces the default panic hook.
 pub(super) fn install_hook() {
     std::panic::set_hook(Box::new(|panic| {
         panics::record(panic.to_string().replace('\n', " "));
-        super::eprint(&report(panic));
+        eprint(&report(panic));
     }));
 }
 

@@ -11,7 +11,9 @@ use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{self, Suite};
 use splitbrain_targets::KnownTargets;
 
-use super::{CommandResult, Failure, print, sources, subject};
+use super::failure::{CommandResult, Failure};
+use super::screen::print;
+use super::{sources, subject};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

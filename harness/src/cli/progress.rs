@@ -19,7 +19,8 @@ use splitbrain_runner::batch::Progress;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 
-use super::{eprint, print, screen, style};
+use super::screen::{self, eprint, print};
+use super::style;
 
 /// Returns the display for a batch. With a `results` style, it prints each test's line on stdout.
 pub(super) fn display(quiet: bool, style: Style, results: Option<Style>) -> Arc<dyn Progress> {

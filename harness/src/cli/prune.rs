@@ -7,7 +7,8 @@ use splitbrain_record::units;
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::stored::{self, Retention};
 
-use super::{CommandResult, eprint, print};
+use super::failure::CommandResult;
+use super::screen::{eprint, print};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -12,14 +12,18 @@ use splitbrain_reports::text;
 use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;
 
+use super::arguments::{JobsArg, results_path};
+use super::failure::CommandResult;
 use super::output::Output;
-use super::{CommandResult, JobsArg, print, style, with_pool};
+use super::pool::with_pool;
+use super::screen::print;
+use super::style;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// A failed run's directory, such as runs/latest/leader-killed, or a suite directory with
     /// --only
-    #[arg(value_parser = super::results_path())]
+    #[arg(value_parser = results_path())]
     run: PathBuf,
     /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]

@@ -16,7 +16,7 @@ use splitbrain_targets::KnownTargets;
 use splitbrain_targets::installed::Package;
 use splitbrain_targets::loading::{TargetSpec, limits, standalone};
 
-use super::Failure;
+use super::failure::Failure;
 
 /// A suite and the SHA-256 of its file.
 #[derive(Clone)]

@@ -15,7 +15,8 @@ use splitbrain_runner::suite::{self, Run, Suite};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::DEFAULT_NODES;
 
-use super::{Failure, sources};
+use super::failure::Failure;
+use super::sources;
 
 /// The arguments that name the store.
 #[derive(clap::Args)]

@@ -14,8 +14,10 @@ use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::standalone;
 
+use super::failure::{CommandResult, Failure};
+use super::screen::print;
 use super::sources::{self, HashedSuite};
-use super::{CommandResult, Failure, print, style, subject};
+use super::{style, subject};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

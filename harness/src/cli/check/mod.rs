@@ -30,8 +30,10 @@ use splitbrain_record::{Diagnostic, Opinion};
 use splitbrain_reports::text::{self, HistoryReport, ModelReport};
 use splitbrain_results::directory::SuiteDirectory;
 
+use super::arguments::results_path;
+use super::failure::{CommandResult, Failure};
+use super::screen::{eprint, print};
 use super::style::{self, StyleArgs};
-use super::{CommandResult, Failure, eprint, print};
 use ambiguity::AmbiguityArgs;
 use source::Source;
 use strum::IntoEnumIterator as _;
@@ -40,7 +42,7 @@ use strum::IntoEnumIterator as _;
 pub(super) struct Args {
     /// History file, or a run, suite or Jepsen test directory; if you give several, each gets one
     /// line
-    #[arg(value_name = "HISTORY|RUN", required = true, value_parser = super::results_path())]
+    #[arg(value_name = "HISTORY|RUN", required = true, value_parser = results_path())]
     paths: Vec<PathBuf>,
     /// History format; `auto` detects it from the first lines
     #[arg(long, default_value = "auto", value_parser = formats(), help_heading = "History")]

@@ -16,7 +16,7 @@ use splitbrain_results::summary;
 
 use super::source::Source;
 use super::{Args, Timer, judge_file, note, runs};
-use crate::cli::Failure;
+use crate::cli::failure::Failure;
 
 /// What we tell the user about such results.
 pub(super) const LIMITS: &str = "an early build wrote these results, so only their histories were \

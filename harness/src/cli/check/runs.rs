@@ -22,7 +22,9 @@ use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::exchanges::read_proofs;
 
 use super::{Args, Timer};
-use crate::cli::{CommandResult, Failure, eprint, print, style};
+use crate::cli::failure::{CommandResult, Failure};
+use crate::cli::screen::{eprint, print};
+use crate::cli::style;
 
 /// Judges a run from its files. Returns `None` if any of its workloads lacks a history or a setup
 /// event.

@@ -10,7 +10,7 @@ use splitbrain_results::compressed;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_targets::embedded;
 
-use crate::cli::Failure;
+use crate::cli::failure::Failure;
 
 const HELP: &str = "give a history file, or the directory of a run, of a suite or of a Jepsen test";
 

@@ -12,7 +12,7 @@ use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use splitbrain_runner::run::prompt::command;
 
-use crate::cli::print;
+use crate::cli::screen::print;
 
 const PROMPT: &str = "splitbrain> ";
 

@@ -18,7 +18,10 @@ use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_targets::loading::catalog;
 use splitbrain_testbed::cluster::preview;
 
-use super::{CommandResult, Failure, print, sources, with_pool};
+use super::failure::{CommandResult, Failure};
+use super::pool::with_pool;
+use super::screen::print;
+use super::sources;
 
 #[derive(clap::Subcommand)]
 pub(super) enum ClusterAction {

@@ -8,7 +8,7 @@ use splitbrain_runner::run::prompt::{Prompt, Reply};
 use tokio::sync::{mpsc, oneshot};
 
 use super::editor::{Line, Lines};
-use crate::cli::{eprint, print};
+use crate::cli::screen::{eprint, print};
 
 /// Why the prompt ended.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -17,9 +17,11 @@ use splitbrain_targets::description::Description;
 
 use super::editor::SavedTerminal;
 use super::prompt::{self, Exit};
+use crate::cli::failure::{CommandResult, Failure};
 use crate::cli::output::Output;
+use crate::cli::pool::with_pool;
 use crate::cli::style::StyleArgs;
-use crate::cli::{CommandResult, Failure, sources, subject, with_pool};
+use crate::cli::{sources, subject};
 
 #[derive(clap::Args)]
 pub(in crate::cli) struct Args {

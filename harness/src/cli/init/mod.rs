@@ -31,7 +31,11 @@ use splitbrain_targets::{embedded, template};
 use splitbrain_testbed::host::compose::guess;
 use splitbrain_testbed::host::compose::project::Project;
 
-use super::{CommandResult, Failure, eprint, number, print, sources, with_pool};
+use super::arguments::number;
+use super::failure::{CommandResult, Failure};
+use super::pool::with_pool;
+use super::screen::{eprint, print};
+use super::sources;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

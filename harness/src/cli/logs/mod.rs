@@ -24,8 +24,10 @@ use splitbrain_results::log_index;
 use splitbrain_testbed::clock::micros;
 
 use self::fold::Folder;
+use super::arguments::{LATEST, results_path};
+use super::failure::{CommandResult, Failure};
 use super::style::{self, StyleArgs};
-use super::{CommandResult, Failure, report, screen};
+use super::{results, screen};
 
 /// How many bytes we collect before we print them.
 const CHUNK: usize = 64 << 10;
@@ -36,7 +38,7 @@ Times are seconds since the start of the run. Each line is timed when Splitbrain
 node that buffers its output appears late. Lines marked >>> are Splitbrain's own.")]
 pub(super) struct Args {
     /// Run directory, or a suite directory to use its first failed run
-    #[arg(default_value = report::LATEST, value_parser = super::results_path())]
+    #[arg(default_value = LATEST, value_parser = results_path())]
     run: PathBuf,
     /// Show only these processes, such as n1, commands, sentinel-2, or sentinel for all of them
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
@@ -61,8 +63,8 @@ enum Fold {
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
-    let (suite, summary) = report::open(&args.run)?;
-    let run = report::one_run(&summary)?;
+    let (suite, summary) = results::open(&args.run)?;
+    let run = results::one_run(&summary)?;
     let directory = suite.run(&run.directory);
     if !directory.log_index().exists() {
         return Err(Failure::usage(Diagnostic::new(
@@ -71,7 +73,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         )));
     }
 
-    let milestones = report::detail(&suite, run)
+    let milestones = results::detail(&suite, run)
         .map(|detail| text::milestones(run, &detail))
         .unwrap_or_default();
     let listing = Listing {

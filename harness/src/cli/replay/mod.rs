@@ -24,14 +24,18 @@ use splitbrain_runner::batch::{Batch, Progress, Targets};
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
 
+use super::arguments::{number, results_path};
+use super::failure::CommandResult;
 use super::output::{Output, unless_failed};
-use super::{CommandResult, number, print, style, with_pool};
+use super::pool::with_pool;
+use super::screen::print;
+use super::style;
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("several").args(["runs", "prove"]).multiple(true))]
 pub(super) struct Args {
     /// Run directory, such as runs/latest/leader-killed, or a suite directory with --only
-    #[arg(value_parser = super::results_path())]
+    #[arg(value_parser = results_path())]
     run: PathBuf,
     /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]
@@ -62,10 +66,11 @@ impl Args {
     }
 }
 
-pub(super) fn main(args: &Args) -> CommandResult {
+/// Runs the command. `cli` is the whole program's definition, for parsing recorded command lines.
+pub(super) fn main(args: &Args, cli: &clap::Command) -> CommandResult {
     if args.proof.prove {
         let workers = args.jobs.unwrap_or_else(Parallelism::workers_max);
-        return with_pool(workers, &|pool| prove::main(args, pool));
+        return with_pool(workers, &|pool| prove::main(args, pool, cli));
     }
 
     let jobs = args.jobs.unwrap_or(1).min(args.runs());
@@ -73,7 +78,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         let kinds = splitbrain_targets::kinds()?;
         let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &kinds)?;
         let mut replay = ReplayPlan::new(&recorded);
-        if let Some(note) = origin::note_on_edit(&recorded, &kinds) {
+        if let Some(note) = origin::note_on_edit(&recorded, &kinds, cli) {
             args.output.note(&format!("note: {note}"));
             replay.notes.push(note);
         }

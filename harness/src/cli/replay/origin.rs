@@ -12,7 +12,7 @@ use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::Assignment;
 use splitbrain_targets::KnownTargets;
 
-use crate::cli::Failure;
+use crate::cli::failure::Failure;
 use crate::cli::sources::{self, HashedSuite};
 
 /// How many replays of replays we follow. A path through `latest` can lead in a circle.
@@ -34,8 +34,10 @@ pub(super) fn current_suite(
     recorded: &RecordedRun,
     chosen: Option<&Path>,
     kinds: &KnownTargets,
+    cli: &clap::Command,
 ) -> Result<CurrentSuite, Failure> {
-    let Origin { sources, prefers_target, given } = origin(recorded, kinds, 0).unwrap_or_default();
+    let Origin { sources, prefers_target, given } =
+        origin(recorded, kinds, cli, 0).unwrap_or_default();
     let load = |path: &Path| -> Result<CurrentSuite, Failure> {
         let HashedSuite { suite, sha256 } = if prefers_target {
             sources::load_store(path, kinds)?
@@ -67,8 +69,12 @@ pub(super) fn current_suite(
 }
 
 /// Says so if the run's suite has been edited. A replay needs no suite, so it may be gone.
-pub(super) fn note_on_edit(recorded: &RecordedRun, kinds: &KnownTargets) -> Option<String> {
-    let source = match current_suite(recorded, None, kinds) {
+pub(super) fn note_on_edit(
+    recorded: &RecordedRun,
+    kinds: &KnownTargets,
+    cli: &clap::Command,
+) -> Option<String> {
+    let source = match current_suite(recorded, None, kinds, cli) {
         Ok(current) => {
             let then = recorded.suite.as_ref().and_then(|summary| summary.suite_sha256.as_ref());
             let has_same_text =
@@ -79,7 +85,7 @@ pub(super) fn note_on_edit(recorded: &RecordedRun, kinds: &KnownTargets) -> Opti
         }
         // The suite was valid when it ran.
         Err(_) => {
-            let sources = origin(recorded, kinds, 0)?.sources;
+            let sources = origin(recorded, kinds, cli, 0)?.sources;
             sources.iter().find(|path| path.is_file())?.display().to_string()
         }
     };
@@ -88,10 +94,15 @@ pub(super) fn note_on_edit(recorded: &RecordedRun, kinds: &KnownTargets) -> Opti
     ))
 }
 
-fn origin(recorded: &RecordedRun, kinds: &KnownTargets, depth: usize) -> Option<Origin> {
+fn origin(
+    recorded: &RecordedRun,
+    kinds: &KnownTargets,
+    cli: &clap::Command,
+    depth: usize,
+) -> Option<Origin> {
     let field = |name: &str| recorded.header.iter().find_map(|line| line.strip_prefix(name));
     let words = shlex::split(field("made by: ")?)?;
-    let matches = crate::cli::command().try_get_matches_from(words).ok()?;
+    let matches = cli.clone().try_get_matches_from(words).ok()?;
     let (command, arguments) = matches.subcommand()?;
 
     // If the project has moved, its files are below the current directory.
@@ -123,7 +134,7 @@ fn origin(recorded: &RecordedRun, kinds: &KnownTargets, depth: usize) -> Option<
             let only: Option<String> = values(arguments, "only").pop();
             let original = RecordedRun::open(paths("run").first()?, only.as_deref(), kinds).ok();
             let earlier =
-                original.and_then(|run| origin(&run, kinds, depth + 1)).unwrap_or_default();
+                original.and_then(|run| origin(&run, kinds, cli, depth + 1)).unwrap_or_default();
             given.extend(earlier.given);
             let sources =
                 Some(paths("suite")).filter(|it| !it.is_empty()).unwrap_or(earlier.sources);

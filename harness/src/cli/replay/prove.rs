@@ -21,7 +21,9 @@ use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::TargetSpec;
 
 use super::{Args, origin};
-use crate::cli::{CommandResult, Failure, style};
+use crate::cli::failure::{CommandResult, Failure};
+use crate::cli::output::unless_failed;
+use crate::cli::style;
 
 /// The most runs for each build. A bug that fails one run in five needs 35 on average.
 const RUNS_MAX: u32 = 80;
@@ -49,14 +51,14 @@ pub(super) struct ProveArgs {
     suite: Option<PathBuf>,
 }
 
-pub(super) fn main(args: &Args, pool: &Pool) -> CommandResult {
+pub(super) fn main(args: &Args, pool: &Pool, cli: &clap::Command) -> CommandResult {
     let kinds = splitbrain_targets::kinds()?;
     let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &kinds)?;
     let failure = OriginalFailure::new(&recorded)?;
     let ReplayPlan { plan, mut notes, .. } = ReplayPlan::new(&recorded);
 
     // The user's commands need no target, so they may have no suite either.
-    let current = match origin::current_suite(&recorded, args.proof.suite.as_deref(), &kinds) {
+    let current = match origin::current_suite(&recorded, args.proof.suite.as_deref(), &kinds, cli) {
         Err(_) if plan.target.runs_commands() => None,
         current => Some(current?),
     };
@@ -117,7 +119,7 @@ pub(super) fn main(args: &Args, pool: &Pool) -> CommandResult {
         regression,
     };
     let published = args.output.publish(results, &|style| text::proof(&report, style));
-    super::unless_failed(summary.result, published)?;
+    unless_failed(summary.result, published)?;
     Ok(ExitCode::from_result(summary.result))
 }
 

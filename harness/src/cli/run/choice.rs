@@ -12,7 +12,7 @@ use splitbrain_runner::suite::settings::Assignment;
 use splitbrain_targets::KnownTargets;
 
 use super::Args;
-use crate::cli::Failure;
+use crate::cli::failure::Failure;
 use crate::cli::sources::{self, HashedSuite};
 use crate::cli::subject::UpgradeArgs;
 

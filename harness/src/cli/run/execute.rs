@@ -17,8 +17,8 @@ use splitbrain_targets::KnownTargets;
 
 use super::prepare::PlannedSuite;
 use super::{Args, failed, jobs};
-use crate::cli::eprint;
 use crate::cli::output::{unless_failed, warn_about_machine};
+use crate::cli::screen::eprint;
 
 /// Runs one suite in its directory, prints its report, and returns its result. If the suite has
 /// `alternatives` to the `--set` settings, we repeat any run that shows an anomaly with those

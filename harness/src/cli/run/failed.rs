@@ -13,8 +13,9 @@ use splitbrain_runner::suite::settings::Assignment;
 
 use super::Args;
 use super::choice::{self, Choice};
+use crate::cli::failure::Failure;
 use crate::cli::output::command_line;
-use crate::cli::{Failure, eprint};
+use crate::cli::screen::eprint;
 
 /// Returns a choice for each suite that has tests to rerun. Having none is an error, because a
 /// command that tests nothing must not look like a pass.

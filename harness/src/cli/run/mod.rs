@@ -27,9 +27,13 @@ use splitbrain_targets::KnownTargets;
 use self::choice::Choice;
 use self::execute::run_suite;
 use self::prepare::prepare;
+use super::arguments::number;
+use super::failure::{CommandResult, Failure};
 use super::output::Output;
+use super::pool::with_pool;
+use super::screen::{eprint, print};
 use super::sources::HashedSuite;
-use super::{CommandResult, Failure, database, eprint, number, print, style, subject, with_pool};
+use super::{database, style, subject};
 
 /// We suggest `prune` once `--out` grows beyond this many bytes. We never remove results ourselves,
 /// because they may be the only evidence for a rare failure.

@@ -16,8 +16,9 @@ use splitbrain_targets::KnownTargets;
 
 use super::choice::Choice;
 use super::{Args, failed};
+use crate::cli::failure::Failure;
 use crate::cli::sources::{self, HashedSuite};
-use crate::cli::{Failure, subject};
+use crate::cli::subject;
 
 /// A planned suite whose targets are known to be usable.
 pub(super) struct PlannedSuite {

@@ -19,7 +19,7 @@ use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::catalog;
 use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
-use super::Failure;
+use super::failure::Failure;
 
 /// A name with its explanation.
 pub(super) struct Topic {
