@@ -11,11 +11,13 @@ use splitbrain_results::secret;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::RequestError::{self, Permanent, Transient};
 use super::client::{advice, connections, curl, exchange};
 use super::description::{Request, Response};
 use super::names::Names;
-use super::{Target, Topology, template};
+use super::request_error::RequestError::{self, Permanent, Transient};
+use super::resolved::Target;
+use super::template;
+use super::topology::Topology;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);

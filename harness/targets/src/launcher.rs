@@ -39,3 +39,10 @@ pub trait Child: Send + Sync {
     /// Kills the process and its descendants.
     async fn kill(&self);
 }
+
+/// Tells clients when the store's processes exit.
+#[async_trait]
+pub trait ExitWatch: Send + Sync {
+    /// Returns whether any process has exited, or was being killed or stopped, since this time.
+    async fn has_exit_since(&self, since: std::time::Instant) -> bool;
+}

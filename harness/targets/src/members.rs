@@ -7,8 +7,9 @@ use splitbrain_history::operation::NodeId;
 
 use super::description::Description;
 use super::description::{Request, Response};
-use super::{Topology, template};
-use crate::RequestError;
+use super::template;
+use super::topology::Topology;
+use crate::request_error::RequestError;
 
 /// A cluster's members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

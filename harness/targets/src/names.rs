@@ -25,7 +25,7 @@ use splitbrain_results::secret;
 use super::loading::spec::TargetSpec;
 use super::template::words::CommandLine;
 use super::template::{self, Placeholder, shell};
-use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
+use super::topology::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
 use crate::template::TemplateError;
 use crate::value_size;
 

@@ -12,8 +12,12 @@
 //! The list has the same entries throughout a run, but their settings and membership can change.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use splitbrain_history::operation::NodeId;
+
+/// The name by which faults, triggers and logs refer to the user's commands.
+pub const COMMANDS: &str = "commands";
 
 /// Values for some of a target's settings, by name. An empty value unsets a setting.
 pub type Settings = BTreeMap<String, String>;
@@ -98,5 +102,24 @@ impl std::ops::Index<NodeId> for ProcessList {
 
     fn index(&self, id: NodeId) -> &Process {
         &self.0[&id]
+    }
+}
+
+/// An auxiliary process: a sidecar of one node, or a dependency in Compose or Kubernetes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sidecar {
+    /// The process's name in the target description.
+    pub name: String,
+    /// The node that the sidecar belongs to; `None` for a service.
+    pub parent: Option<NodeId>,
+}
+
+/// Formats a service as `locks`, and a sidecar of `n1` as `agent-1`.
+impl fmt::Display for Sidecar {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.parent {
+            Some(of) => write!(f, "{}-{}", self.name, of.0),
+            None => f.write_str(&self.name),
+        }
     }
 }

@@ -10,12 +10,15 @@ use std::time::Duration;
 use serde_json::Value as Json;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
-use splitbrain_record::Role;
+use splitbrain_record::{GroupId, Role};
 
 use super::description::Response;
 use super::description::Status;
-use super::{GroupId, NodeStatus, Position, Replica, Target, Topology, role, template};
-use crate::RequestError;
+use super::resolved::Target;
+use super::status::{NodeStatus, Position, Replica};
+use super::topology::Topology;
+use super::{role, template};
+use crate::request_error::RequestError;
 
 /// The alias under which the topology remembers the last node that reported itself as the leader.
 const LAST_LEADER: &str = "the last leader";

@@ -4,7 +4,6 @@
 //! but to the proxy that its `dial` map has for n2. That proxy is where we can cut the link.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -14,8 +13,9 @@ use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
 use splitbrain_results::{logs, secret};
 
-use super::client::driver::Driver;
-use super::{ExitWatch, Launcher};
+use super::driver::Driver;
+use super::launcher::{ExitWatch, Launcher};
+use super::processes::Sidecar;
 pub use splitbrain_results::logs::LOGS;
 
 /// Maps each real address to the address of its proxy.
@@ -165,25 +165,6 @@ pub struct Topology {
 
 /// The environment variable that gives [`Topology::password`] to every process in a run.
 pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
-
-/// An auxiliary process: a sidecar of one node, or a dependency in Compose or Kubernetes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sidecar {
-    /// The process's name in the target description.
-    pub name: String,
-    /// The node that the sidecar belongs to; `None` for a service.
-    pub parent: Option<NodeId>,
-}
-
-/// Formats a service as `locks`, and a sidecar of `n1` as `agent-1`.
-impl fmt::Display for Sidecar {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.parent {
-            Some(of) => write!(f, "{}-{}", self.name, of.0),
-            None => f.write_str(&self.name),
-        }
-    }
-}
 
 impl Topology {
     /// Returns the environment variables common to nodes, commands and the driver.

@@ -11,8 +11,7 @@ use std::str::FromStr;
 use splitbrain_history::operation::Value;
 use splitbrain_history::seed::Seed;
 
-use crate::description::{Description, Setting};
-use crate::loading::spec::VALUE_SIZE;
+use crate::description::{Description, Setting, VALUE_SIZE};
 use crate::template;
 
 /// The largest value that we write unless a suite asks for more. It fits the common limit of 64 KiB.

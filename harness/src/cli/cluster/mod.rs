@@ -15,7 +15,7 @@ use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::batch::selection;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
-use splitbrain_targets::loading::catalog;
+use splitbrain_targets::resolved::open_to_show;
 use splitbrain_testbed::cluster::preview;
 
 use super::failure::{CommandResult, Failure};
@@ -49,7 +49,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
         let suite = apply_settings(suite, args)?;
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
 
-        let target = catalog::open_to_show(&plan.target)?;
+        let target = open_to_show(&plan.target)?;
         let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
         let Ok(text) = pool.block_on(preview(&target, &directory)) else {
             return Ok(ExitCode::Undecided);

@@ -13,7 +13,7 @@ use reqwest::{Client, Request, RequestBuilder};
 use rustls::ClientConfig;
 
 use super::tls::Tls;
-use crate::Topology;
+use crate::topology::Topology;
 
 /// The connections of one client, with a pool for the nodes and one for any other server.
 pub struct Connections {

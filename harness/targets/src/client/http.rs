@@ -23,12 +23,14 @@ use splitbrain_results::secret;
 use super::answer::Answer;
 use super::conflicts::{CONFLICT, Conflicts};
 use super::connections::{Connections, is_for_node};
+use super::interface::Client;
 use super::pages::{Listing, Page};
 use super::transcript::{self, Transcript};
 use super::versions::Versioned;
 use super::{curl, exchange, stream};
 use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION, Request, Response};
-use crate::{Client, Topology, template};
+use crate::template;
+use crate::topology::Topology;
 
 /// The deadline that we put into a request when printing it as a `curl` command.
 const MANUAL_TIMEOUT: Duration = Duration::from_secs(3600);

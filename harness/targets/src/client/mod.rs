@@ -8,7 +8,7 @@
 //! For example, reading `r0` over HTTP may send `GET /keys/r0` and receive `{"value":"7"}`. The
 //! target's pointer `/value` extracts `"7"` into an `Answer`, which becomes a successful read of 7.
 //!
-//! `http` and `driver` implement [`Client`](super::Client), and `prefix` wraps either one to keep
+//! `http` and `driver` implement [`Client`], and `prefix` wraps either one to keep
 //! different runs' keys apart. `omissions` finds operation arguments that a target's request
 //! doesn't send, and `backup` serves final reads from a restored backup instead of the store.
 //! `transcript` keeps what both sides really said, for the reports, and `versions` lets a
@@ -24,6 +24,7 @@ pub(crate) mod curl;
 pub(crate) mod driver;
 pub mod exchange;
 pub(crate) mod http;
+mod interface;
 pub mod omissions;
 mod pages;
 mod placeholders;
@@ -35,5 +36,6 @@ pub mod tls;
 mod transcript;
 mod versions;
 
-pub use self::driver::Driver;
+pub use self::interface::Client;
 pub use self::omissions::Omission;
+pub use crate::driver::Driver;

@@ -9,7 +9,7 @@ use splitbrain_history::operation::{Key, NodeId, Op, Outcome, Reply};
 use splitbrain_record::Exchange;
 use splitbrain_results::hash::sha256;
 
-use crate::Client;
+use super::interface::Client;
 
 /// One run's key prefix, such as `sb0123abcd-`. We keep it short, because stores limit key length.
 #[derive(Clone, Copy, Debug)]

@@ -1,42 +1,13 @@
-//! The messages between the harness and a driver, which docs/reference/drivers.md defines.
-
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
+//! The operations that we send to a driver, and its responses, which
+//! docs/reference/drivers.md defines.
 
 use schemars::{JsonSchema, Schema, schema_for};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
-use splitbrain_history::operation::{Consistency, NodeId, Op, Outcome, Reason, queue};
+use splitbrain_history::operation::{Consistency, Op, Outcome, Reason, queue};
 
 use super::answer::{Answer, malformed, one_line, some};
-
-/// A line that we send to a driver.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Request<'a> {
-    pub id: u64,
-    pub node: SocketAddr,
-    /// The connection string to use instead of `node`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub url: Option<String>,
-    pub timeout_ms: u64,
-    /// Set if the driver follows redirects.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub nodes: Option<&'a [DriverNode]>,
-    /// An object with one field: a client's operation, or a request that the target names.
-    #[serde(flatten)]
-    #[schemars(with = "Op")]
-    pub operation: Json,
-}
-
-/// An entry in a request's `nodes` table, which the driver uses to follow redirects.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(crate) struct DriverNode {
-    pub(super) name: NodeId,
-    /// The addresses by which the store may refer to the node.
-    pub(super) addresses: BTreeSet<SocketAddr>,
-    /// The address at which this client reaches the node.
-    pub(super) proxy: SocketAddr,
-}
+use crate::driver::Request;
 
 /// A driver's response to an operation.
 #[derive(Default, Deserialize, JsonSchema)]

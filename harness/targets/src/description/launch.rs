@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value as Json;
 use splitbrain_config::Either;
 
 use super::exits::AllowedExit;
@@ -33,8 +35,8 @@ pub struct Launch {
     pub sidecars: BTreeMap<String, String>,
     /// The targets that the nodes depend on, by name, as in `db: postgres` or `locks: { run: ... }`.
     /// They start first.
-    #[serde(deserialize_with = "super::services::deserialize")]
-    pub services: BTreeMap<String, serde_json::Value>,
+    #[serde(deserialize_with = "services")]
+    pub services: BTreeMap<String, Json>,
     /// Environment variables for the nodes and sidecars, or for the Compose file.
     pub env: BTreeMap<String, String>,
     /// Files to write into each node's directory before its first start, from name to contents. The
@@ -134,5 +136,18 @@ impl OneByOne {
     /// Returns whether nodes also restart one by one.
     pub fn at_restarts(self) -> bool {
         self == OneByOne::Always(true)
+    }
+}
+
+/// Reads `services`, with a hint for anyone who lists Compose services there.
+fn services<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, Json>, D::Error> {
+    match Json::deserialize(deserializer)? {
+        Json::Null => Ok(BTreeMap::new()),
+        Json::Object(services) => Ok(services.into_iter().collect()),
+        _ => Err(D::Error::custom(
+            "expected a map such as `{ db: postgres }`; a Compose file's nodes are listed in `containers`",
+        )),
     }
 }

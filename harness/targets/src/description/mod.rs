@@ -35,7 +35,6 @@ pub(crate) mod pointer;
 pub mod program_name;
 pub(crate) mod request;
 mod response;
-pub(crate) mod services;
 mod status;
 pub(crate) mod task;
 pub(crate) mod timeouts;
@@ -72,11 +71,16 @@ pub use self::status::Status;
 
 use self::merge::merge;
 use self::unset::strip;
+use super::installed;
+use super::processes::Sidecar;
 use super::template::{self, Values};
-use super::{Sidecar, installed};
-use crate::loading::spec::PASSWORD;
-use crate::loading::spec::VALUE_SIZE;
 use splitbrain_config::{DocumentError, ValueError, from_json};
+
+/// The setting that makes clients pad values; see [`crate::value_size`].
+pub const VALUE_SIZE: &str = "value-size";
+
+/// The setting for `{cluster.password}`, which may be empty.
+pub(crate) const PASSWORD: &str = "password";
 
 /// The script that assigns [`Launch::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";

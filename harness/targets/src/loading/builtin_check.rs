@@ -9,9 +9,10 @@ use std::process::Command;
 use parking_lot::Mutex;
 
 use super::catalog::BUILTIN;
+use super::known_targets::KnownTargets;
 use super::spec::TargetSpec;
 use crate::description::Description;
-use crate::{KnownTargets, template};
+use crate::template;
 
 /// The store's response to each command line. A search validates the same target hundreds of times.
 static REFUSALS: Mutex<BTreeMap<Vec<String>, Option<String>>> = Mutex::new(BTreeMap::new());

@@ -4,19 +4,18 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use anyhow::anyhow;
 use serde::Deserialize;
 use splitbrain_config::from_json;
 use splitbrain_record::Diagnostic;
 
+use super::known_targets::KnownTargets;
 use super::like::inline_files;
-use super::spec::TargetSpec;
 use crate::description::merge::merge;
 use crate::description::{Description, to_json};
-use crate::resolved::Intent;
-use crate::{KnownTargets, Target, embedded};
+use crate::embedded;
 
 /// The built-in store's name.
 pub const BUILTIN: &str = "store";
@@ -70,38 +69,6 @@ fn embedded_file(store: &str, name: &str) -> anyhow::Result<String> {
 #[doc(hidden)]
 pub fn embedded_targets() -> &'static KnownTargets {
     &EMBEDDED
-}
-
-/// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.
-pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, Diagnostic> {
-    open_after(spec, 0)
-}
-
-/// Like [`open`], but for a service, whose processes are numbered after `offset` other processes.
-pub fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnostic> {
-    open_with(spec, offset, Intent::Start)
-}
-
-/// Like [`open`], but executes nothing. The target is only fit for printing its commands.
-pub fn open_to_show(spec: &TargetSpec) -> Result<Arc<Target>, Diagnostic> {
-    open_with(spec, 0, Intent::Show)
-}
-
-pub(crate) fn open_with(
-    spec: &TargetSpec,
-    offset: u16,
-    intent: Intent,
-) -> Result<Arc<Target>, Diagnostic> {
-    let description = spec.kind_in(&EMBEDDED).ok_or_else(|| Diagnostic {
-        message: format!("unknown target {}", spec.kind),
-        help: "`splitbrain list targets` prints all targets".to_string(),
-    })?;
-
-    let mut spec = spec.clone();
-    for value in spec.settings.values_mut() {
-        super::anchor::anchor_program(value, Path::new(""));
-    }
-    Ok(Arc::new(Target::open(&spec, description, offset, intent)?))
 }
 
 /// Returns the embedded descriptions, including the built-in store's profiles, bugs and switches.

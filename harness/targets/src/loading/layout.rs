@@ -4,7 +4,7 @@ use splitbrain_history::operation::NodeId;
 
 use super::catalog::embedded_targets;
 use super::spec::TargetSpec;
-use crate::{COMMANDS, Membership, ProcessList, ProcessRole};
+use crate::processes::{COMMANDS, Membership, ProcessList, ProcessRole};
 
 impl TargetSpec {
     /// Returns the processes that a run starts with. `has_commands` is whether its workload is the

@@ -13,12 +13,13 @@ use splitbrain_config::{Document, DocumentError, Problem, SEE_LIMITS, Size, from
 use splitbrain_results::nofollow::{Access, Dir};
 
 use super::anchor::anchor_files;
+use super::known_targets::KnownTargets;
 use super::limits::{self, Budget, Excess, NESTING_MAX};
 use super::spec::TargetSpec;
 use super::{as_written, by_url};
 use crate::description::merge::merge;
 use crate::description::{Description, LOCAL_KEYS, to_json};
-use crate::{KnownTargets, template};
+use crate::template;
 
 /// Further keys that need local processes, besides [`LOCAL_KEYS`], separated by spaces. They
 /// involve scripts that expect the programs and data to be on this machine.

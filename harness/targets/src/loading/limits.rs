@@ -9,8 +9,8 @@ use std::path::Path;
 use splitbrain_config::{Limits, Problem, SEE_LIMITS};
 use splitbrain_results::input;
 
+use super::known_targets::KnownTargets;
 use super::spec::TargetSpec;
-use crate::KnownTargets;
 
 /// The maximum size of all files that one target includes. Every plan has a copy of them.
 pub const INCLUDED_MAX: usize = 4 << 20;

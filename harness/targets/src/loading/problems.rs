@@ -12,10 +12,10 @@ use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId, OpKind};
 use splitbrain_record::Leaders;
 
+use super::mistakes;
 pub use super::placeholders::NameChecker;
 use super::placeholders::reserved_names;
 use super::spec::TargetSpec;
-use crate::COMMANDS;
 use crate::description::ClientPort;
 use crate::description::network_needs::RealAddress;
 use crate::description::pointer::HEADER;
@@ -24,7 +24,8 @@ use crate::description::{
     ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
     REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json, transaction,
 };
-use crate::template::{self, mistakes, shell};
+use crate::processes::COMMANDS;
+use crate::template::{self, shell};
 use splitbrain_config::Problem;
 use splitbrain_results::nofollow;
 

@@ -18,11 +18,10 @@ use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_config::Either;
 
-use crate::KnownTargets;
-use crate::ProcessRole;
-use crate::description::{Description, to_json};
+use super::known_targets::KnownTargets;
+use crate::description::{Description, PASSWORD, to_json};
 use crate::installed::{Package, VERSION};
-use crate::processes::Settings;
+use crate::processes::{COMMANDS, ProcessRole, Settings};
 use crate::template;
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
@@ -48,12 +47,6 @@ pub const DEFAULT_NODES: u16 = 3;
 
 /// The setting for the number of nodes that can join later.
 pub const SPARES: &str = "spares";
-
-/// The setting that makes clients pad values; see [`crate::value_size`].
-pub const VALUE_SIZE: &str = "value-size";
-
-/// The setting for `{cluster.password}`, which may be empty.
-pub(crate) const PASSWORD: &str = "password";
 
 /// The value of [`PASSWORD`] that gives each run a new password.
 const RANDOM_PASSWORD: &str = "random";
@@ -281,7 +274,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut passes: A) -> Result<TargetSpec, A::Error> {
         let target = match passes.next_element()? {
-            Some(TargetForm::Name(kind)) if kind == crate::COMMANDS => Some(TargetSpec::embedded()),
+            Some(TargetForm::Name(kind)) if kind == COMMANDS => Some(TargetSpec::embedded()),
             Some(TargetForm::Name(kind)) => {
                 Some(TargetSpec { nodes: 0, ..TargetSpec::named_with_version(&kind) })
             }

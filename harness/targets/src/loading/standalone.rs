@@ -4,11 +4,11 @@ use std::path::Path;
 
 use splitbrain_config::{Document, DocumentError, Limits};
 
+use super::known_targets::KnownTargets;
 use super::like::Source;
 use super::limits;
 use super::problems::problems;
 use super::spec::{DEFAULT_NODES, TargetSpec};
-use crate::KnownTargets;
 use crate::description::Description;
 
 /// Returns `file`'s text if it looks like a target file: it has a key that starts or reaches nodes,

@@ -8,13 +8,11 @@
 //! `{value:number}` is the JSON number 7 rather than a string, and `{value:literal}` is the text
 //! `{value}`.
 //!
-//! This file expands text, URLs and JSON. [`words`] splits command lines, [`mistakes`] finds those
-//! that would not do what they seem to, and `shell` keeps values from becoming code.
+//! This file expands text, URLs and JSON. [`words`] splits command lines, and `shell` keeps values
+//! from becoming code.
 
 mod error;
 pub(crate) mod exact_number;
-pub mod mistakes;
-mod operators;
 pub(crate) mod shell;
 pub mod words;
 

@@ -16,7 +16,8 @@ use splitbrain_results::directory::RunDirectory;
 use splitbrain_targets::ProcessRole;
 use splitbrain_targets::client::Driver;
 use splitbrain_targets::ipv6_of;
-use splitbrain_targets::loading::{TargetSpec, catalog};
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::resolved::open_after;
 use splitbrain_targets::{COMMANDS, Target, Topology};
 use tokio::sync::watch;
 
@@ -114,7 +115,7 @@ async fn assign_addresses(
 ) -> anyhow::Result<(Topology, Vec<Service>)> {
     let mut targets: Vec<_> = target.services().clone().into_iter().collect();
     if spec.has_commands && !target.spec().runs_commands() {
-        let commands = catalog::open_after(&TargetSpec::commands(), target.processes())?;
+        let commands = open_after(&TargetSpec::commands(), target.processes())?;
         targets.push((COMMANDS.to_string(), commands));
         site.keeps_usual_ports = true;
     }

@@ -4,7 +4,8 @@ use splitbrain_config::{Path, Problems};
 use splitbrain_record::CheckName;
 use splitbrain_targets::description::keys;
 use splitbrain_targets::loading::NameChecker;
-use splitbrain_targets::template::{mistakes, words};
+use splitbrain_targets::loading::mistakes;
+use splitbrain_targets::template::words;
 
 use super::check_name;
 use crate::suite::checks::{Check, CheckSpec};

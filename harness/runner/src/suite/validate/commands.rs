@@ -5,7 +5,7 @@ use splitbrain_config::{Path, Problems, one_of};
 use splitbrain_record::{CheckName, Diagnostic};
 use splitbrain_targets::description::{Description, keys};
 use splitbrain_targets::loading::NameChecker;
-use splitbrain_targets::template::mistakes;
+use splitbrain_targets::loading::mistakes;
 use splitbrain_workloads::{CommandsSpec, WorkloadSpec};
 
 use crate::suite::template::{self, TestCommand};

@@ -6,10 +6,11 @@ use splitbrain_config::{Path, Problem, Problems, one_of, similar};
 use splitbrain_faults::Feature;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::{Description, Quantity, Scope, Setting, keys};
+use splitbrain_targets::loading::mistakes;
 use splitbrain_targets::loading::{
     NameChecker, SPARES, TargetSpec, VALUE_SIZE, builtin_check, like, problems,
 };
-use splitbrain_targets::template::{self, mistakes};
+use splitbrain_targets::template;
 use splitbrain_targets::value_size::ValueSize;
 
 use super::names::{Clusters, Configured, all_faults};

@@ -10,13 +10,10 @@ use serde_json::json;
 use splitbrain_config::from_json;
 use splitbrain_record::FaultKind;
 
-use super::description::Description;
-use super::description::exploration::Guarantee;
-use super::loading::spec::TargetSpec;
-use crate::ProcessRole;
-
-/// The name by which faults, triggers and logs refer to the user's commands.
-pub const COMMANDS: &str = "commands";
+use super::spec::TargetSpec;
+use crate::description::Description;
+use crate::description::exploration::Guarantee;
+use crate::processes::{COMMANDS, ProcessRole};
 
 /// The faults that would hit only our own program.
 const ON_THE_PROGRAM: [FaultKind; 2] = [FaultKind::Restart, FaultKind::Stall];

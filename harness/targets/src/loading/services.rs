@@ -4,17 +4,16 @@
 use std::collections::BTreeMap;
 
 use anyhow::anyhow;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use splitbrain_config::{from_json, similar};
 use splitbrain_history::operation::NodeId;
 
-use super::{Description, Setting, node_kinds};
-use crate::ProcessRole;
+use super::known_targets::KnownTargets;
+use super::spec::TargetSpec;
+use crate::description::{Description, Setting, node_kinds};
 use crate::installed::VERSION;
-use crate::loading::spec::TargetSpec;
-use crate::{KnownTargets, template};
+use crate::processes::ProcessRole;
+use crate::template;
 
 impl Description {
     /// Returns the services. Their settings may refer to this target's `settings`.
@@ -112,18 +111,5 @@ fn inherit(service: &mut Description, parent: &Description, settings: &BTreeMap<
                 .entry(name.clone())
                 .or_insert(Setting { default, ..Setting::default() });
         }
-    }
-}
-
-/// Reads `services`, with a hint for anyone who lists Compose services there.
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<BTreeMap<String, Json>, D::Error> {
-    match Json::deserialize(deserializer)? {
-        Json::Null => Ok(BTreeMap::new()),
-        Json::Object(services) => Ok(services.into_iter().collect()),
-        _ => Err(D::Error::custom(
-            "expected a map such as `{ db: postgres }`; a Compose file's nodes are listed in `containers`",
-        )),
     }
 }

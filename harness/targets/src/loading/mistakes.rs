@@ -7,8 +7,8 @@ use splitbrain_config::{Invisible, Path, Problem};
 use splitbrain_record::Diagnostic;
 
 use super::operators::{first_operator, mask_quoted};
-use super::words::CommandLine;
-use crate::script;
+use crate::template::words::CommandLine;
+use crate::{script, template};
 
 /// Returns the first problem in a command line, with an empty path.
 pub fn problem(line: &str) -> Option<Problem> {
@@ -52,7 +52,7 @@ fn check_words(line: &str) -> Result<(), Diagnostic> {
     }
 
     let words: Vec<String> =
-        parsed.words.iter().map(|word| super::with_paths(&word.text)).collect();
+        parsed.words.iter().map(|word| template::with_paths(&word.text)).collect();
     script::check_command(&words)
 }
 
