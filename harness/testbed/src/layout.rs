@@ -40,6 +40,7 @@ impl Layout {
         topology: &Topology,
         inner: &[&Layout],
         all: &ProcessList,
+        neighbors: Vec<NodeId>,
     ) -> Layout {
         let mut parents = BTreeMap::new();
         parents.extend(topology.nodes.keys().map(|process| (*process, topology.parent(*process))));
@@ -58,7 +59,7 @@ impl Layout {
             processes: parents.keys().copied().collect(),
             services,
             link_ends: topology.link_ends().collect(),
-            neighbors: Vec::new(),
+            neighbors,
             parents,
         }
     }

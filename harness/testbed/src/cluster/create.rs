@@ -43,19 +43,42 @@ use crate::process::command::Commands;
 use crate::process::handle::{Processes, Purpose};
 use crate::status::{Polling, StatusPoller};
 
-/// What every kind of host is built from.
-struct Parts {
-    target: Arc<Target>,
+/// What all of a run's clusters are built from.
+struct Common {
+    spec: ClusterSpec,
     shared: Arc<Shared>,
-    /// Everything that carries traffic. Each kind of host adds its own links.
-    links: AllLinks,
+    /// Everything that carries traffic on this machine.
+    carriers: Vec<Arc<dyn Links>>,
+    is_target_local: bool,
+}
+
+/// Which of a run's clusters we are building.
+enum Position {
+    /// The target's own cluster.
+    Main,
+    /// A service or the user's commands, and the outside processes that it communicates with.
+    Service { name: String, neighbors: Vec<NodeId> },
+}
+
+/// What one cluster and its host are built from.
+struct Parts<'c> {
+    common: &'c Common,
+    position: Position,
+    target: Arc<Target>,
+    services: BTreeMap<String, Arc<Cluster>>,
+    role_events: Arc<EventLog>,
     exits: Arc<ExitLog>,
     instruments: BTreeSet<Instrument>,
     commands: Commands,
 }
 
 /// A host and its finished topology.
-type Placed = (Box<dyn Host>, Arc<Topology>);
+struct Placed {
+    host: Box<dyn Host>,
+    topology: Arc<Topology>,
+    /// What carries the host's traffic, if this machine doesn't.
+    links: Option<Arc<dyn Links>>,
+}
 
 impl Cluster {
     /// Sets up the network, the drivers and the hosts, without starting a node.
@@ -72,33 +95,27 @@ impl Cluster {
         let site = Site::new(&target, &proxies, &placement, &directory, token)?;
         let (mut topology, services) = assign_addresses(&target, &spec, site).await?;
 
-        let links = local_links(&proxies)?;
+        let carriers = local_carriers(&proxies)?;
         let processes = target.spec().processes(spec.has_commands);
         let required = spec.required_assertions.clone();
         let shared = Arc::new(Shared::new(directory, events, reaper, proxies, processes, required));
-        let services =
-            create_services(services, &mut topology, &spec, &shared, &links, &placement).await?;
+        let is_target_local = matches!(placement.0, Kind::Namespaces | Kind::Loopback(_));
+        let common = Common { spec, shared, carriers, is_target_local };
 
-        let mut parts = Parts::new(target, &mut topology, spec.instruments.clone(), shared, links);
-        parts.instrument_named(&spec);
-        parts.shared.proxies.set_commands(parts.commands.clone());
-        parts.links.callers.extend(
-            services
-                .values()
-                .filter(|service| service.layout.role == ProcessRole::Commands)
-                .map(|commands| commands.topology.first()),
-        );
-        parts.record_local_exits(&services);
+        let services = create_services(services, &topology, &common).await?;
+        let parts = Parts::new(&common, Position::Main, target, &mut topology, services)?;
+        common.shared.proxies.set_commands(parts.commands.clone());
+        parts.record_local_exits();
 
         let placed = match placement.0 {
-            Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology, true).await?,
+            Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology).await?,
             Kind::Containers => parts.place_in_containers(topology).await?,
             Kind::Pods => parts.attach_to_pods(topology).await?,
             Kind::External => parts.attach_to_external(topology).await?,
         };
-        let cluster = parts.into_cluster(placed, services, spec.polling);
+        let cluster = parts.into_cluster(placed);
 
-        for (link, distance) in spec.distances {
+        for (link, distance) in common.spec.distances {
             cluster.links.change(&[link], LinkChange::SetDistance(distance)).await?;
         }
         cluster.shared.follow_files(&cluster.layout.processes)?;
@@ -176,7 +193,7 @@ fn addresses_in(topology: &Topology) -> BTreeSet<String> {
 }
 
 /// Returns the proxies, and a packet switch if the processes have network namespaces.
-fn local_links(proxies: &Proxies) -> anyhow::Result<AllLinks> {
+fn local_carriers(proxies: &Proxies) -> anyhow::Result<Vec<Arc<dyn Links>>> {
     let mut carriers: Vec<Arc<dyn Links>> = vec![Arc::new(proxies.clone())];
     let namespaces = proxies.namespaces();
     if !namespaces.is_empty() {
@@ -184,17 +201,14 @@ fn local_links(proxies: &Proxies) -> anyhow::Result<AllLinks> {
             NamespaceSwitch::start(&namespaces).context("cannot start the packet switch")?;
         carriers.push(Arc::new(switch));
     }
-    Ok(AllLinks::new(carriers))
+    Ok(carriers)
 }
 
 /// Creates a local cluster for each service. `main` is the target's topology.
 async fn create_services(
     services: Vec<Service>,
-    main: &mut Topology,
-    spec: &ClusterSpec,
-    shared: &Arc<Shared>,
-    links: &AllLinks,
-    placement: &Placement,
+    main: &Topology,
+    common: &Common,
 ) -> anyhow::Result<BTreeMap<String, Arc<Cluster>>> {
     // The commands can use every process. The other services are used by the target's processes and
     // by the commands.
@@ -202,37 +216,20 @@ async fn create_services(
         services.iter().partition(|service| service.runs_commands());
     let with_main = |others: Vec<&Service>| -> Vec<NodeId> {
         let topologies =
-            std::iter::once(&*main).chain(others.iter().map(|service| &service.topology));
+            std::iter::once(main).chain(others.iter().map(|service| &service.topology));
         topologies.flat_map(Topology::link_ends).collect()
     };
     let (used_by_commands, users) = (with_main(servers), with_main(commands));
 
-    let is_local = matches!(placement.0, Kind::Namespaces | Kind::Loopback(_));
     let mut clusters = BTreeMap::new();
     for Service { name, target, mut topology, services } in services {
-        let runs_commands = target.spec().runs_commands();
-        let neighbors = if runs_commands { &used_by_commands } else { &users };
-        let services =
-            Box::pin(create_services(services, &mut topology, spec, shared, links, placement))
-                .await?;
+        let neighbors = if target.spec().runs_commands() { &used_by_commands } else { &users };
+        let position = Position::Service { name: name.clone(), neighbors: neighbors.clone() };
 
-        // A crash image holds every process's files.
-        let mut instruments = spec.named_instruments.get(&name).cloned().unwrap_or_default();
-        instruments.extend(spec.instruments.get(&Instrument::Recording));
-        let role_events = shared.events.detached(&topology.run_directory().join("events.jsonl"))?;
-
-        let mut parts =
-            Parts::new(target, &mut topology, instruments, shared.clone(), links.clone());
-        parts.links.callers = neighbors.clone();
-        let placed = parts.place_locally(topology, is_local).await?;
-
-        let polling = if runs_commands { Polling::Slow } else { spec.polling };
-        let mut cluster = parts.into_cluster(placed, services, polling);
-        cluster.layout.neighbors = neighbors.clone();
-        cluster.role_events = Arc::new(role_events);
-
-        main.services.insert(name.clone(), cluster.topology.clone());
-        clusters.insert(name, Arc::new(cluster));
+        let services = Box::pin(create_services(services, &topology, common)).await?;
+        let parts = Parts::new(common, position, target, &mut topology, services)?;
+        let placed = parts.place_locally(topology).await?;
+        clusters.insert(name, Arc::new(parts.into_cluster(placed)));
     }
     Ok(clusters)
 }
@@ -249,15 +246,47 @@ fn open_proxies(events: Arc<EventLog>) -> anyhow::Result<Proxies> {
     Ok(proxies)
 }
 
-impl Parts {
-    /// Also sets up the topology so that it can run the target's commands and learn about exits.
+/// Returns the instruments that the planned faults need in one cluster.
+fn instruments_for(
+    spec: &ClusterSpec,
+    position: &Position,
+    target: &Target,
+) -> BTreeSet<Instrument> {
+    let named = |name: &String| spec.named_instruments.get(name).into_iter().flatten();
+    match position {
+        Position::Main => {
+            let mut own = target.named_processes();
+            own.retain(|name, _| !target.services().contains_key(name));
+            own.keys().flat_map(named).chain(&spec.instruments).copied().collect()
+        }
+        // A crash image holds every process's files.
+        Position::Service { name, .. } => {
+            named(name).chain(spec.instruments.get(&Instrument::Recording)).copied().collect()
+        }
+    }
+}
+
+impl<'c> Parts<'c> {
+    /// Also gives the topology its services, and lets it run the target's commands and learn about
+    /// exits.
     fn new(
+        common: &'c Common,
+        position: Position,
         target: Arc<Target>,
         topology: &mut Topology,
-        instruments: BTreeSet<Instrument>,
-        shared: Arc<Shared>,
-        links: AllLinks,
-    ) -> Parts {
+        services: BTreeMap<String, Arc<Cluster>>,
+    ) -> anyhow::Result<Parts<'c>> {
+        let Common { spec, shared, .. } = common;
+        topology.services =
+            services.iter().map(|(name, service)| (name.clone(), service.topology())).collect();
+
+        let role_events = match position {
+            Position::Main => shared.events.clone(),
+            Position::Service { .. } => {
+                Arc::new(shared.events.detached(&topology.run_directory().join("events.jsonl"))?)
+            }
+        };
+
         let environment = target.command_environment(topology);
         let commands =
             Commands::new(shared.reaper.clone(), topology.run_directory().into(), environment);
@@ -267,58 +296,61 @@ impl Parts {
         let exits =
             Arc::new(ExitLog::new(shared.events.clone(), by_design, shared.directory.path()));
         topology.exits = Some(exits.clone());
-        Parts { target, shared, links, exits, instruments, commands }
-    }
 
-    /// Adds the instruments needed by faults that name this cluster's own processes.
-    fn instrument_named(&mut self, spec: &ClusterSpec) {
-        let mut named = self.target.named_processes();
-        named.retain(|name, _| !self.target.services().contains_key(name));
-        for (name, instruments) in &spec.named_instruments {
-            if named.contains_key(name) {
-                self.instruments.extend(instruments);
-            }
-        }
+        let instruments = instruments_for(spec, &position, &target);
+        Ok(Parts { common, position, target, services, role_events, exits, instruments, commands })
     }
 
     /// Routes each local process's exit to the cluster that owns the process.
-    fn record_local_exits(&self, services: &BTreeMap<String, Arc<Cluster>>) {
+    fn record_local_exits(&self) {
         let mut exit_logs = BTreeMap::new();
-        for service in services.values().flat_map(|service| service.with_services()) {
+        for service in self.services.values().flat_map(|service| service.with_services()) {
             exit_logs
                 .extend(service.topology.nodes.keys().map(|node| (*node, service.exits.clone())));
         }
 
         let own = self.exits.clone();
-        self.shared.reaper.on_exit(move |exit| {
+        self.common.shared.reaper.on_exit(move |exit| {
             if let Purpose::Node(node) | Purpose::Worker(node) = exit.purpose {
                 exit_logs.get(&node).unwrap_or(&own).record(exit);
             }
         });
     }
 
-    fn into_cluster(
-        self,
-        (host, topology): Placed,
-        services: BTreeMap<String, Arc<Cluster>>,
-        polling: Polling,
-    ) -> Cluster {
-        let Parts { target, shared, links, exits, instruments, .. } = self;
+    fn into_cluster(self, Placed { host, topology, links }: Placed) -> Cluster {
+        let Parts { common, position, target, services, role_events, exits, instruments, .. } =
+            self;
+        let Common { spec, shared, carriers, .. } = common;
+
+        let (callers, neighbors, polling) = match position {
+            Position::Main => {
+                let commands = services
+                    .values()
+                    .filter(|service| service.layout.role == ProcessRole::Commands);
+                let callers = commands.map(|commands| commands.topology.first()).collect();
+                (callers, Vec::new(), spec.polling)
+            }
+            Position::Service { neighbors, .. } => {
+                let polling =
+                    if target.spec().runs_commands() { Polling::Slow } else { spec.polling };
+                (neighbors.clone(), neighbors, polling)
+            }
+        };
         let inner: Vec<&Layout> = services.values().map(|service| &service.layout).collect();
-        let layout = Layout::new(&target, &topology, &inner, &shared.processes.borrow());
+        let layout = Layout::new(&target, &topology, &inner, &shared.processes.borrow(), neighbors);
 
         Cluster {
             named_address: watch::Sender::new(topology.nodes[&topology.first()].client),
             poller: StatusPoller::new(polling, layout.timeouts.status),
             database: Database::new(target.clone(), topology.clone(), shared.events.clone()),
-            role_events: shared.events.clone(),
+            links: AllLinks::new(carriers, links, callers),
             is_traced: instruments.contains(&Instrument::Tracer),
-            shared,
+            shared: shared.clone(),
             target,
             topology,
             layout,
             host,
-            links,
+            role_events,
             exits,
             services,
             starts: Default::default(),
@@ -345,8 +377,8 @@ impl Parts {
 
             let driver = Driver::start(&self.commands, topology.run_directory(), &argv).await?;
             // A service's driver only polls the service's status, so it isn't a client.
-            if topology.offset == 0 {
-                self.shared.proxies.set_client(driver.pid());
+            if matches!(self.position, Position::Main) {
+                self.common.shared.proxies.set_client(driver.pid());
             }
             for (node, url) in (1..).map(NodeId).zip(&urls) {
                 let url = self.target.argv(url, node, &topology)?.join(" ");
@@ -357,39 +389,36 @@ impl Parts {
         Ok(Arc::new(topology))
     }
 
-    /// Creates the host for nodes on this machine. `has_local_peers` is false if only the user's
-    /// commands run here, and the target runs elsewhere.
-    async fn place_locally(
-        &mut self,
-        topology: Topology,
-        has_local_peers: bool,
-    ) -> anyhow::Result<Placed> {
+    /// Creates the host for nodes on this machine.
+    async fn place_locally(&self, topology: Topology) -> anyhow::Result<Placed> {
         let topology = self.with_driver(topology).await?;
         // A proxy must listen only while the port behind it is open, so that a dead node refuses
         // connections.
         let ports: Vec<_> =
             topology.nodes.keys().flat_map(|node| topology.ports_of(*node)).collect();
-        self.shared.proxies.follow_ports(&ports)?;
+        self.common.shared.proxies.follow_ports(&ports)?;
 
         let host = LocalHost {
-            on_fork: self.on_local_fork(topology.clone(), has_local_peers),
+            on_fork: self.on_local_fork(topology.clone()),
             target: self.target.clone(),
             topology: topology.clone(),
-            files: self.shared.files.clone(),
+            files: self.common.shared.files.clone(),
             commands: self.commands.clone(),
-            events: self.shared.events.clone(),
+            events: self.common.shared.events.clone(),
             instruments: self.instruments.clone(),
             state: Default::default(),
-            namespaces: self.shared.proxies.namespaces(),
-            reaper: self.shared.reaper.clone(),
+            namespaces: self.common.shared.proxies.namespaces(),
+            reaper: self.common.shared.reaper.clone(),
         };
-        Ok((Box::new(host), topology))
+        Ok(Placed { host: Box::new(host), topology, links: None })
     }
 
     /// Returns the callback that tells the proxies and the exit log about a new main process.
-    fn on_local_fork(&self, topology: Arc<Topology>, has_local_peers: bool) -> OnFork {
+    fn on_local_fork(&self, topology: Arc<Topology>) -> OnFork {
+        // If the target runs elsewhere, only the user's commands run here.
+        let has_local_peers = self.common.is_target_local;
         let exits = self.exits.clone();
-        let proxies = self.shared.proxies.clone();
+        let proxies = self.common.shared.proxies.clone();
         Box::new(move |node, pid, roots| {
             // The proxies must recognize the node's very first connection.
             if has_local_peers {
@@ -399,7 +428,7 @@ impl Parts {
         })
     }
 
-    async fn place_in_containers(&mut self, topology: Topology) -> anyhow::Result<Placed> {
+    async fn place_in_containers(&self, topology: Topology) -> anyhow::Result<Placed> {
         let topology = self.with_driver(topology).await?;
 
         let starts = self.exits.clone();
@@ -407,19 +436,18 @@ impl Parts {
         let host = ComposeHost::create(
             self.target.clone(),
             topology.clone(),
-            self.shared.files.clone(),
+            self.common.shared.files.clone(),
             self.commands.clone(),
-            self.shared.events.clone(),
+            self.common.shared.events.clone(),
             move |node, pid| starts.started(node, pid),
             move |exit| exits.record(exit),
         )
         .await?;
 
-        self.links.parts.push(host.links());
-        Ok((Box::new(host), topology))
+        Ok(Placed { links: Some(host.links()), host: Box::new(host), topology })
     }
 
-    async fn attach_to_pods(&mut self, topology: Topology) -> anyhow::Result<Placed> {
+    async fn attach_to_pods(&self, topology: Topology) -> anyhow::Result<Placed> {
         let topology = self.with_driver(topology).await?;
 
         let exits = self.exits.clone();
@@ -427,13 +455,12 @@ impl Parts {
             self.target.clone(),
             topology.clone(),
             self.commands.clone(),
-            self.shared.events.clone(),
+            self.common.shared.events.clone(),
             move |exit| exits.record(exit),
         )
         .await?;
 
-        self.links.parts.push(host.links());
-        Ok((Box::new(host), topology))
+        Ok(Placed { links: Some(host.links()), host: Box::new(host), topology })
     }
 
     async fn attach_to_external(&self, topology: Topology) -> anyhow::Result<Placed> {
@@ -444,6 +471,6 @@ impl Parts {
             commands: self.commands.clone(),
             undo: self.commands.with_own_cleanups(),
         };
-        Ok((Box::new(host), topology))
+        Ok(Placed { host: Box::new(host), topology, links: None })
     }
 }

@@ -85,18 +85,23 @@ pub trait Links: Send + Sync {
 #[derive(Clone)]
 pub(crate) struct AllLinks {
     /// The carriers on this machine, followed by the remote carriers.
-    pub(crate) parts: Vec<Arc<dyn Links>>,
+    parts: Vec<Arc<dyn Links>>,
     /// The processes that use the cluster, such as the user's commands. They run on this machine, and the link
     /// `client->n1` includes their links to n1.
-    pub(crate) callers: Vec<NodeId>,
+    callers: Vec<NodeId>,
     /// The number of carriers on this machine.
     local: usize,
 }
 
 impl AllLinks {
-    /// Starts with the carriers on this machine.
-    pub(crate) fn new(local: Vec<Arc<dyn Links>>) -> AllLinks {
-        AllLinks { local: local.len(), parts: local, callers: Vec::new() }
+    /// Combines the carriers on this machine with the host's own, if it has one.
+    pub(crate) fn new(
+        local: &[Arc<dyn Links>],
+        remote: Option<Arc<dyn Links>>,
+        callers: Vec<NodeId>,
+    ) -> AllLinks {
+        let parts = local.iter().cloned().chain(remote).collect();
+        AllLinks { parts, callers, local: local.len() }
     }
 
     /// Returns the links to pass to the carrier at `index`. For a local carrier, we add the
