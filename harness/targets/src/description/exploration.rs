@@ -40,7 +40,7 @@ pub struct Guarantee {
     /// The cluster sizes for which this guarantee holds, the usual one first; by default 3, 1 and
     /// 5.
     pub nodes: Vec<u16>,
-    /// The consistency level; by default the strongest, or `eventual` without a single leader.
+    /// The consistency level; by default the strongest.
     pub consistency: Option<Level>,
     /// The workloads for which this guarantee holds; by default all that the store supports.
     /// If you change a workload's parameters, as in `set: { lists: 0 }`, every plan uses yours.
