@@ -7,15 +7,52 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::architecture::sources;
 
-/// Each crate's top-level modules, highest layer first. Modules in the same layer must not import
+/// Each folder's top-level modules, highest layer first. Modules in the same layer must not import
 /// each other.
-const LAYERS: [(&str, &[&str]); 3] = [
+const LAYERS: [(&str, &[&str]); 6] = [
     (
-        "harness/runner",
+        "harness/src/cli",
+        &[
+            "driver explore run",
+            "archive check cluster conform database explain init install list logs merge plan prune replay report shrink validate",
+            "output subject topics",
+            "final_code panic pool progress results sources",
+            "arguments failure program screen",
+            "style",
+        ],
+    ),
+    (
+        "harness/targets/src",
+        &[
+            "direct status_probe",
+            "resolved",
+            "client members names programs",
+            "loading topology value_size",
+            "driver",
+            "description program",
+            "installed script",
+            "disk embedded launcher no_proxy processes replaced request_error role status template",
+        ],
+    ),
+    (
+        "harness/results/src",
+        &[
+            "archive",
+            "log_index stored withheld",
+            "abandoned changes damage latest origin plan summary",
+            "directory",
+            "in_use log_cap",
+            "edited logs write_behind",
+            "claim compressed secret sparse temporary tree",
+            "hash input private relocation space url_password",
+        ],
+    ),
+    (
+        "harness/runner/src",
         &["probe", "batch", "pool", "run", "exchanges", "images inputs", "evaluate panics suite"],
     ),
     (
-        "workloads/checker",
+        "workloads/checker/src",
         &[
             "api recheck",
             "check",
@@ -27,7 +64,7 @@ const LAYERS: [(&str, &[&str]); 3] = [
         ],
     ),
     (
-        "node",
+        "node/src",
         &[
             "server",
             "sharded",
@@ -41,15 +78,15 @@ const LAYERS: [(&str, &[&str]); 3] = [
     ),
 ];
 
-/// A module path below the crate root, such as `["faults", "disk", "wipe"]`.
+/// A module path below a folder in `LAYERS`, such as `["faults", "disk", "wipe"]`.
 type Module = Vec<String>;
 
-/// Returns a crate's production code by module, without comments and test modules.
-fn modules(member: &str) -> BTreeMap<Module, String> {
+/// Returns a folder's production code by module, without comments and test modules.
+fn modules(folder: &str) -> BTreeMap<Module, String> {
     let mut modules = BTreeMap::new();
     let mut test_modules = Vec::new();
-    for source in sources(&[&format!("{member}/src")]) {
-        let path = &source.path[member.len() + "/src/".len()..];
+    for source in sources(&[folder]) {
+        let path = &source.path[folder.len() + 1..];
         let path = path.trim_end_matches(".rs").split('/');
         let module: Module =
             path.filter(|name| !["mod", "lib"].contains(name)).map(Into::into).collect();
@@ -68,6 +105,8 @@ fn modules(member: &str) -> BTreeMap<Module, String> {
                 test_modules.push([&module[..], &[name.to_string()]].concat());
             }
         }
+        // The CLI's root is `cli`.
+        let code = code.replace("pub(in crate::cli)", "pub").replace("crate::cli::", "crate::");
         modules.insert(module, code);
     }
     modules.retain(|module, _| !test_modules.iter().any(|test| module.starts_with(test)));
@@ -136,19 +175,19 @@ fn violations(layers: &[&str], modules: &BTreeMap<Module, String>) -> Vec<String
 
 #[test]
 fn imports_go_one_way_in_every_crate() {
-    let found = LAYERS.map(|(member, layers)| violations(layers, &modules(member))).concat();
+    let found = LAYERS.map(|(folder, layers)| violations(layers, &modules(folder))).concat();
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
 fn an_upward_import_is_found_in_every_crate() {
-    for (member, layers) in LAYERS {
+    for (folder, layers) in LAYERS {
         let (top, low) = (
             layers[0].split(' ').next().unwrap(),
             layers[(layers.len() - 2).max(1)].split(' ').next().unwrap(),
         );
         for root in ["crate", "super"] {
-            let mut modules = modules(member);
+            let mut modules = modules(folder);
             let code = modules.get_mut(&vec![low.to_string()]).unwrap();
             *code += &format!("use {root}::{{{low}::{{A, B as C}}, {top}::X}};");
             assert!(violations(layers, &modules).contains(&format!("{low} imports {top}::X")));
@@ -158,12 +197,25 @@ fn an_upward_import_is_found_in_every_crate() {
 
 #[test]
 fn only_the_arguments_of_the_node_name_its_replication_model() {
-    for (module, code) in modules("node") {
+    for (module, code) in modules("node/src") {
         for model in ["single_leader", "eventual", "sharded"] {
             let is_host = module[0] == "sharded" && model == "single_leader";
             let may = is_host || module[0] == model || module == ["server", "args"];
             let does = imports(&module, &code).iter().any(|import| import[0] == model);
             assert!(may || !does, "{module:?}");
+        }
+    }
+}
+
+/// The root imports every module, and its re-exports would hide an upward import.
+#[test]
+fn no_module_imports_from_the_root_of_the_cli_or_the_targets() {
+    for folder in ["harness/src/cli", "harness/targets/src"] {
+        let modules = modules(folder);
+        for (module, code) in &modules {
+            for import in imports(module, code).iter().filter(|import| !import.is_empty()) {
+                assert!(modules.contains_key(&import[..1]), "{module:?} imports {import:?}");
+            }
         }
     }
 }
