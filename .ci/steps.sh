@@ -6,7 +6,7 @@ trap 'rm -rf "$out"' EXIT
 chmod 755 "$out" # Servers and unprivileged users read and write here as their own users.
 # A step runs in a shell of its own, where only exported variables and functions exist.
 export SPLITBRAIN_CI_JOB=$out
-# While this is set, a test fails if the machine lacks something that isn't listed (harness/tests/machine.rs).
+# While this is set, a test fails if the machine lacks something that isn't listed (harness/tests/support/machine.rs).
 export SPLITBRAIN_MAY_SKIP=${SPLITBRAIN_MAY_SKIP:-}
 may_skip=" $SPLITBRAIN_MAY_SKIP "
 

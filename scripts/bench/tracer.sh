@@ -23,7 +23,7 @@ suite: bench
 target:
   nodes: 1
   run: $scratch/tracer 2 {client.host} {client.port}
-  driver: python3 $root/harness/tests/memory_driver.py 0 /nowhere
+  driver: python3 $root/harness/tests/programs/memory_driver.py 0 /nowhere
   can: [atomic-list]
 tests:
   - { name: drift, workload: set, rate: 10, duration: 10s, faults: [{ clock-drift: { node: n1, rate: 200%, at: 0s, for: 9s } }] }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The steps of the action in this directory: action.sh install | allow-namespaces | test | pack
-# action.yml passes its inputs in environment variables. harness/tests/ci.rs runs this script.
+# action.yml passes its inputs in environment variables. harness/tests/cli/ci_recipes.rs runs this script.
 set -euo pipefail
 
 # Splits a line into the array `words`. Quotes work as in a shell, but nothing is expanded.

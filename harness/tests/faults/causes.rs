@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::program;
+use crate::support::program;
 
 const SUITE: &str = "\
 suite: causes

@@ -28,7 +28,7 @@ use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
 
-use crate::program;
+use crate::support::program;
 
 const NODE: NodeId = NodeId(1);
 

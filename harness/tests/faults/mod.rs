@@ -5,14 +5,21 @@
 //! fault on a testbed that silently skips the kill, and expect the fault to notice that the process
 //! is still running.
 
+mod applications;
 mod causes;
+mod clocks;
 mod disk;
+mod lasting_changes;
 mod links;
+mod missed_steps;
 mod overlaps;
 mod partitions;
 mod processes;
 mod schedule;
 mod sleep_cluster;
+mod stalls;
+mod triggers;
+mod user_commands;
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -27,7 +34,7 @@ use sleep_cluster::{SleepCluster, start_traffic};
 
 /// Plans `faults` for the built-in store, which supports all of them.
 fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
-    static TARGETS: LazyLock<KnownTargets> = LazyLock::new(crate::suites::kinds);
+    static TARGETS: LazyLock<KnownTargets> = LazyLock::new(crate::support::shipped::kinds);
     let text = formatdoc! {"
         suite: faults
         target: {{ store: {{ {settings} }} }}

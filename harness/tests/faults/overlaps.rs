@@ -6,7 +6,8 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::Testbed;
 
 use super::sleep_cluster::{SleepCluster, planned, run_plan, start_traffic};
-use crate::broken_stores::{COMMAND, PASS, Toy};
+use crate::support::exit_codes::PASS;
+use crate::support::toy::{COMMAND, Toy};
 
 /// Runs `faults` in order, and asserts that every node is running afterwards.
 async fn inject_in_order(faults: &str) -> Vec<FaultRecord> {

@@ -30,7 +30,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::program;
+use crate::support::program;
 
 /// A testbed of three `sleep` processes. It can ignore all changes, which turns faults into no-ops.
 pub(crate) struct SleepCluster {

@@ -17,7 +17,7 @@ use proptest::test_runner::TestRunner;
 
 use super::operations::{FileOperation, Operation, Program, sequences};
 use super::script;
-use crate::program;
+use crate::support::program;
 
 const ON_THE_LAYER: &str = "SPLITBRAIN_TEST_ON_THE_LAYER";
 

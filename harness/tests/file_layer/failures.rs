@@ -4,8 +4,9 @@
 use std::fs;
 use std::process::Command;
 
-use crate::broken_stores::{ENVIRONMENT, FAIL, Toy, UNDECIDED};
-use crate::program;
+use crate::support::exit_codes::{ENVIRONMENT, FAIL, UNDECIDED};
+use crate::support::program;
+use crate::support::toy::Toy;
 
 /// Returns a store that never syncs, and so loses data in a power failure. Each start first runs
 /// the shell command `line`.

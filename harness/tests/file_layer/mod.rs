@@ -14,7 +14,7 @@ mod real_file_systems;
 use std::path::Path;
 use std::process::Output;
 
-use crate::program;
+use crate::support::program;
 
 /// Runs a shell script in a data directory under the file layer.
 fn script(directory: &Path, text: &str) -> Output {

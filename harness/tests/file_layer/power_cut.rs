@@ -8,8 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, thread};
 
 use super::script;
-use crate::broken_stores::{FAIL, Toy, UNDECIDED};
-use crate::program;
+use crate::support::exit_codes::{FAIL, UNDECIDED};
+use crate::support::program;
+use crate::support::toy::Toy;
 
 #[test]
 fn a_power_failure_loses_unsynced_changes() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use splitbrain_file_layer::recording::Replay;
 
-use crate::program;
+use crate::support::program;
 
 const SETUP: &str =
     "mkdir sub; echo old >value; echo x >other; fallocate -l 9 log; sync value other log sub .

@@ -88,7 +88,7 @@ fn current_names() -> BTreeSet<Name> {
     let node = splitbrain_node::NodeArgs::augment_args(clap::Command::new("node"));
     add_command(&mut names, "node", &node);
 
-    add_keys(&mut names, "key", &crate::schema::schema());
+    add_keys(&mut names, "key", &crate::support::schema::schema());
 
     let [request, response] = protocol::schemas();
     add_keys(&mut names, "driver-request", request.as_value());

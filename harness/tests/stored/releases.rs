@@ -11,8 +11,8 @@ use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use super::file;
-use crate::broken_stores::{FAIL, PASS, UNDECIDED};
-use crate::program::{self, ends};
+use crate::support::exit_codes::{FAIL, PASS, UNDECIDED};
+use crate::support::program::{self, ends};
 
 const USAGE: i32 = 2;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-use crate::key_reference::items;
+use crate::support::schema::items;
 
 /// The step into a list's items.
 pub(super) const ITEM: &str = "[]";

@@ -1,5 +1,5 @@
 //! Snapshots of the screens that must fit an 80x24 terminal, with and without color.
-//! `harness/tests/terminal.rs` runs the program in such a terminal.
+//! `harness/tests/cli/terminal.rs` runs the program in such a terminal.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::measure::database;

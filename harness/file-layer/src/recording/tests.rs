@@ -1,4 +1,5 @@
-//! Replays of a hand-written recording. `harness/tests/crash_images.rs` records real programs.
+//! Replays of a hand-written recording. `harness/tests/campaigns/crash_images.rs` records
+//! real programs.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;

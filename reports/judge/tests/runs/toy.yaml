@@ -2,7 +2,7 @@
 name: toy
 nodes: 1
 set: { flaw: { default: none } }
-run: python3 ../../../harness/tests/toy_store.py {node} {client} {peer} --flaw {flaw}
+run: python3 ../../../harness/tests/programs/toy_store.py {node} {client} {peer} --flaw {flaw}
 status: { GET: /status }
 survives: kill
 timeouts: { settle: 4s }

@@ -1,0 +1,9 @@
+//! Tests how a store is described and reached.
+
+mod descriptions;
+mod etcd;
+mod http;
+mod outside_systems;
+mod routing;
+mod third_party_stores;
+mod topology;

@@ -1,0 +1,186 @@
+//! Tests that a pass hides nothing: a known bug covers only itself, and only if the user lists it.
+
+use std::fs;
+
+use indoc::formatdoc;
+use splitbrain_record::{RunRecord, SuiteRecord};
+
+use crate::support::exit_codes::{FAIL, PASS, UNDECIDED, USAGE};
+use crate::support::program::ends;
+
+const KILL: &str = "kill: { node: n1, at: 1s, for: 200ms }";
+const KNOWN_CRASH: &str =
+    "[{ symptoms: no-crash, message: cannot open the index, issue: number-7 }]";
+
+/// A directory with `flawed_store.py`, a target for it, and a suite with one test.
+struct Project(tempfile::TempDir);
+
+impl Project {
+    fn new(flaws: &str, target_keys: &str, fault: &str) -> Project {
+        let project = Project(tempfile::tempdir().unwrap());
+        project.write("store.py", include_str!("../programs/flawed_store.py"));
+        project.write("start.sh", r#"exec python3 "${0%/*}/store.py" "$@" "${0%/*}/flaws""#);
+        project.write("flaws", flaws);
+
+        let target = formatdoc! {r#"
+            name: kv
+            nodes: 1
+            run: sh start.sh {{client}} {{data}}
+            status: {{ GET: /status }}
+            timeouts: {{ settle: 2s, start: 5s }}
+            http:
+              read: {{ GET: "/kv/{{key}}" }}
+              write: {{ PUT: "/kv/{{key}}", body: "{{value}}" }}
+            {target_keys}
+        "#};
+        project.write("kv.yaml", &target);
+
+        let suite = formatdoc! {"
+            suite: mine
+            target: kv.yaml
+            defaults: {{ clients: 3, rate: 100, duration: 60s }}
+            tests:
+            - name: only
+              workload: {{ register: {{ compare-and-sets: 0 }} }}
+              stop: after-faults
+              faults: [{{ {fault} }}]
+        "};
+        project.write("suite.yaml", &suite);
+        project
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.0.path().join(file), text).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+
+    fn append(&self, file: &str, text: &str) {
+        self.write(file, &format!("{}{text}\n", self.read(file)));
+    }
+
+    #[track_caller]
+    fn ends(&self, line: &str, code: i32, expected: &[&str]) -> String {
+        ends(self.0.path(), line, code, expected)
+    }
+
+    fn latest_run(&self) -> RunRecord {
+        let suite: SuiteRecord =
+            serde_json::from_str(&self.read("runs/latest/summary.json")).unwrap();
+        suite.runs[0].clone()
+    }
+}
+
+/// Returns the entries for `known` on a screen whose lines have been joined.
+fn entries(screen: &str) -> Vec<String> {
+    let entries = screen.split(" - { symptoms").skip(1);
+    entries.map(|rest| format!("{{ symptoms{} }}", rest.split(" }").next().unwrap())).collect()
+}
+
+#[test]
+#[ignore = "long"]
+fn the_printed_entry_for_a_locked_key_does_not_cover_a_dead_store() {
+    let project = Project::new("locked-key", "", KILL);
+    let screen = project.ends("run suite.yaml", FAIL, &[]);
+    project.append("suite.yaml", &format!("known: [{}]", entries(&screen).join(", ")));
+    project.ends("run suite.yaml", PASS, &["Known bugs that appeared"]);
+
+    project.write("flaws", "locked-key dead");
+    project.ends("run suite.yaml", FAIL, &[]);
+    assert!(
+        project.latest_run().failures().any(|finding| finding.symptom.to_string() == "serving")
+    );
+}
+
+#[test]
+fn a_target_s_bug_fails_until_it_is_accepted_and_then_verifies_nothing() {
+    let project = Project::new("crash", &format!("bugs: {KNOWN_CRASH}"), KILL);
+    project.ends(
+        "run suite.yaml",
+        FAIL,
+        &["This looks like a bug that the target lists: number-7"],
+    );
+
+    let expected = ["crash", "Not tested: - only: a known bug kept it from its final checks"];
+    project.ends("run suite.yaml --accept-bugs", UNDECIDED, &expected);
+    assert!(project.0.path().join("runs/latest/only/nodes/n1/data/log").exists());
+    project.ends("report -v", 0, &["broken (known-bug)", "unknown (unverified)"]);
+}
+
+#[test]
+fn like_inherits_no_tolerance() {
+    let project = Project::new("crash", &format!("known: {KNOWN_CRASH}"), KILL);
+    let suite = project.read("suite.yaml").replace("kv.yaml", "{ like: kv.yaml }");
+    project.write("suite.yaml", &suite);
+
+    project.ends("run suite.yaml", FAIL, &[]);
+}
+
+#[test]
+#[ignore = "long"]
+fn run_and_explore_print_the_same_entry() {
+    let project = Project::new("crash", "", KILL);
+    let without_issue =
+        |screen: &str| entries(screen)[0].split(", issue:").next().map(String::from);
+
+    let run = project.ends("run suite.yaml", FAIL, &[]);
+    let search = "explore suite.yaml --focus single-fault --focus kill --first --no-shrink";
+    assert_eq!(without_issue(&run), without_issue(&project.ends(search, FAIL, &[])));
+}
+
+#[test]
+#[ignore = "long"]
+fn a_thread_s_panic_is_quoted_beside_the_failure_without_a_crash_key() {
+    Project::new("panic", "", KILL).ends(
+        "run suite.yaml",
+        FAIL,
+        &["panicked at src/log.rs:7:1: no entry 17"],
+    );
+}
+
+#[test]
+fn a_logged_crash_ends_the_test() {
+    let project = Project::new("panic", "crash: [panicked at]", KILL);
+    project.ends("run suite.yaml", FAIL, &["n1 reported a crash"]);
+
+    let run = project.latest_run();
+    let symptoms: Vec<String> = run.failures().map(|finding| finding.symptom.to_string()).collect();
+    assert_eq!(symptoms, ["no-crash"], "the run did not wait for the dead store");
+}
+
+#[test]
+fn an_encoded_log_outside_the_data_directory_leaves_a_power_failure_undecided() {
+    needs!(Fuse);
+    let fault = "power-failure: { node: n1, at: 2s, for: 200ms }";
+    Project::new("outside", "", fault).ends("run suite.yaml", UNDECIDED, &["nodes/n1/log"]);
+}
+
+#[test]
+fn two_leaders_of_one_term_at_the_first_start_are_a_finding() {
+    let project = Project::new("", "role: /role\nepoch: /term", KILL);
+    project.write("kv.yaml", &project.read("kv.yaml").replace("nodes: 1", "nodes: 2"));
+
+    project.ends("run suite.yaml", FAIL, &[]);
+    assert!(project.latest_run().fails_for(&"election-safety".parse().unwrap()));
+}
+
+#[test]
+fn parts_do_not_merge_if_the_store_behind_a_wrapper_has_changed() {
+    let project = Project::new("", "", KILL);
+    project.append("suite.yaml", "- { name: other, workload: set, duration: 2s }");
+
+    project.ends("run suite.yaml --part 1/2 --seed 7 --out 1", PASS, &[]);
+    project.append("store.py", "# changed");
+    project.ends("run suite.yaml --part 2/2 --seed 7 --out 2", PASS, &[]);
+    project.ends("merge 1/latest 2/latest", USAGE, &["the file store.py that kv loaded differs"]);
+}
+
+#[test]
+fn conformance_takes_its_target_from_a_suite_without_tests() {
+    let project = Project::new("", "", KILL);
+    project.write("suite.yaml", "suite: mine\ntarget: { run: 'false', driver: 'false' }\n");
+
+    project.ends("driver conform suite.yaml", 4, &[]);
+}
