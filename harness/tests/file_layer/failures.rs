@@ -48,7 +48,7 @@ fn an_error_of_the_layer_goes_to_its_own_log() {
 #[ignore = "long"]
 fn a_failure_after_an_unsupported_call_names_the_call() {
     needs!(Fuse, Seccomp);
-    unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write"]);
+    unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write fail"]);
     unsynced_store("fallocate -l 8192 data/x; fallocate --collapse-range -l 4096 data/x")
         .ends(ENVIRONMENT, &["does not support fallocate(FALLOC_FL_COLLAPSE_RANGE)"]);
     unsynced_store("touch x; mv x data/x").ends(ENVIRONMENT, &["rename() into or out of"]);

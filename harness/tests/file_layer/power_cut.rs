@@ -60,7 +60,7 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
         toy.run("duration: 4s").run("faults: [{ power-failure: { node: n1, at: 1s, for: 100ms } }]")
     };
 
-    toy().ends(FAIL, &["lost-write", "no-crash held"]);
+    toy().ends(FAIL, &["lost-write fail", "no-crash held"]);
     toy().run("sync-before-load: false").ends(FAIL, &["identity"]);
 }
 

@@ -90,6 +90,7 @@ fn the_files_that_a_target_names_count_toward_its_limits() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_run_that_includes_a_large_file_can_be_replayed() {
     let directory = tempfile::tempdir().unwrap();
     // The password makes us rewrite the plan whenever we read it.

@@ -18,6 +18,7 @@ use strum::IntoEnumIterator as _;
 
 use crate::support::program;
 use crate::support::root;
+use crate::support::terminal::shows;
 
 /// Replaces each shell or workflow variable in a line with `1`.
 fn without_variables(line: &str) -> String {

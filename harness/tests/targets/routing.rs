@@ -67,7 +67,7 @@ fn with_sessions(behavior: &str) -> Toy {
 
 #[test]
 fn a_session_that_changes_its_node_shows_that_its_token_is_ignored() {
-    with_sessions("ignores").ends(FAIL, &["sessions"]);
+    with_sessions("ignores").ends(FAIL, &["sessions fail"]);
 }
 
 #[test]

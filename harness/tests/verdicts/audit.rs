@@ -49,7 +49,7 @@ fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
         let toy = toy.nodes(3).flaw("slow-replica=1.5").flaw("panic-after-pause");
         let toy = toy.run("faults: [{ pause: { node: n3, at: 500ms, for: 200ms } }]");
 
-        let report = toy.ends(FAIL, &["no-crash"]);
+        let report = toy.ends(FAIL, &["no-crash BROKEN"]);
         assert!(!report.contains("divergence"), "{report}");
     }
 }
@@ -186,7 +186,7 @@ fn the_final_restart_shows_writes_that_are_only_in_memory() {
 fn a_cluster_must_recover_from_the_final_restart() {
     let toy = Toy::new().target("survives: kill").target("timeouts: { start: 10s, settle: 5s }");
 
-    toy.flaw("broken-after-restart").ends(FAIL, &["came-back", "after the final restart"]);
+    toy.flaw("broken-after-restart").ends(FAIL, &["came-back BROKEN", "after the final restart"]);
 }
 
 #[test]

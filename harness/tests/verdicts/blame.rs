@@ -60,7 +60,7 @@ fn a_node_is_restarted_after_a_declared_exit_that_follows_a_heal() {
 #[test]
 #[ignore = "long"]
 fn an_undeclared_exit_after_a_heal_is_a_crash() {
-    exiting_after_pause(4).ends(FAIL, &["no-crash", "exit code 4"]);
+    exiting_after_pause(4).ends(FAIL, &["no-crash BROKEN", "exit code 4"]);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, PASS, UNDECIDED};
 use crate::support::program;
-use crate::support::suite::ends;
+use crate::support::suite::{assert_failed_for, ends};
 
 const COMMAND: &str = "python3 gossip_store.py {client} {others.dial} {data}";
 const HTTP: &str = r#"http:
@@ -29,11 +29,8 @@ const IMPATIENT: &str = "leaders: many\n  timeouts: { settle: 4s }";
 
 fn directory() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(
-        directory.path().join("gossip_store.py"),
-        include_str!("../programs/gossip_store.py"),
-    )
-    .unwrap();
+    let store = include_str!("../programs/gossip_store.py");
+    fs::write(directory.path().join("gossip_store.py"), store).unwrap();
     directory
 }
 
@@ -106,7 +103,6 @@ fn a_leader_must_accept_writes_while_it_is_cut_off() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_node_whose_ordinary_reads_stay_old_fails() {
     let suite = formatdoc! {"
         suite: gossip
@@ -122,7 +118,10 @@ fn a_node_whose_ordinary_reads_stay_old_fails() {
           duration: 4s
           {REGISTER}
     ", HTTP.replacen("{key}", "{key}?{consistency}", 1)};
-    ends(directory().path(), &suite, FAIL, &["n3", "lost"]);
+    let directory = directory();
+
+    ends(directory.path(), &suite, FAIL, &["n3"]);
+    assert_failed_for(directory.path(), "divergence");
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn behind(script: &str) -> Toy {
 
 #[test]
 fn death_by_another_signal_is_a_crash() {
-    Toy::new().flaw("on-stop=SIGBUS").run(STOP).ends(FAIL, &["no-crash", "SIGBUS"]);
+    Toy::new().flaw("on-stop=SIGBUS").run(STOP).ends(FAIL, &["no-crash BROKEN", "SIGBUS"]);
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
         .flaw("on-stop=7")
         .target("exits: [0]")
         .run("faults: [{ restart: { node: all, down: 100ms, at: 700ms, for: 1s } }]")
-        .ends(FAIL, &["no-crash", "exit code 7"]);
+        .ends(FAIL, &["no-crash BROKEN", "exit code 7"]);
 }
 
 #[test]
@@ -35,13 +35,15 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
 fn a_very_long_crash_line_in_a_log_is_still_a_crash() {
     behind(r#"(printf FATAL; head -c 1200000 /dev/zero | tr "\0" x; echo) >&2; exec "$@""#)
         .target("crash: [FATAL]")
-        .ends(FAIL, &["no-crash"]);
+        .ends(FAIL, &["no-crash BROKEN"]);
 }
 
 #[test]
 #[ignore = "long"]
 fn a_crash_is_detected_even_if_the_wrapping_shell_dies_first() {
-    behind(r#""$@"; echo ended"#).flaw("on-stop=SIGSEGV").ends(FAIL, &["no-crash", "SIGSEGV"]);
+    behind(r#""$@"; echo ended"#)
+        .flaw("on-stop=SIGSEGV")
+        .ends(FAIL, &["no-crash BROKEN", "SIGSEGV"]);
 }
 
 #[test]
@@ -49,7 +51,7 @@ fn a_crash_is_detected_even_if_the_wrapping_shell_dies_first() {
 fn a_crash_that_a_shell_reports_as_its_exit_code_is_detected() {
     behind(r#"trap : TERM; "$@"; exit $?"#)
         .flaw("on-stop=SIGABRT")
-        .ends(FAIL, &["no-crash", "exit code 134"]);
+        .ends(FAIL, &["no-crash BROKEN", "exit code 134"]);
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn a_node_that_refuses_writes_or_connections_is_restarted() {
 #[ignore = "long"]
 fn a_segmentation_fault_and_a_silent_hang_fail() {
     needs!(Fuse);
-    after_failed_sync("SIGSEGV").ends(FAIL, &["no-crash", "SIGSEGV"]);
+    after_failed_sync("SIGSEGV").ends(FAIL, &["no-crash BROKEN", "SIGSEGV"]);
     after_failed_sync("hang").target("timeouts: { settle: 5s }").ends(FAIL, &["gate serving"]);
 }
 
@@ -43,7 +43,7 @@ fn a_segmentation_fault_and_a_silent_hang_fail() {
 fn a_node_that_cannot_restart_fails() {
     needs!(Fuse);
     let toy = after_failed_sync("SIGABRT").flaw("broken-after-restart");
-    toy.target("timeouts: { start: 10s, settle: 5s }").ends(FAIL, &["came-back"]);
+    toy.target("timeouts: { start: 10s, settle: 5s }").ends(FAIL, &["came-back BROKEN"]);
 }
 
 #[test]
@@ -51,11 +51,10 @@ fn a_node_that_cannot_restart_fails() {
 fn an_exit_on_the_healed_disk_is_a_crash() {
     needs!(Fuse);
     let toy = after_failed_sync("1").flaw("exits-after-restart");
-    toy.target("timeouts: { settle: 5s }").ends(FAIL, &["no-crash", "the log is damaged"]);
+    toy.target("timeouts: { settle: 5s }").ends(FAIL, &["no-crash BROKEN", "the log is damaged"]);
 }
 
 #[test]
-#[ignore = "long"]
 fn a_node_that_ignores_the_error_loses_writes() {
     needs!(Fuse);
     after_failed_sync("ignore").fails_for("lost-write");

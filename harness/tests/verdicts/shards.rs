@@ -55,7 +55,6 @@ fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
 }
 
 #[test]
-#[ignore = "long"]
 fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
     // One in six elements is in the slot that moves, and a slow copy makes a loss certain.
     let slow = ("run: python3", "env: { COPY_SECONDS: '4' }\nrun: python3");

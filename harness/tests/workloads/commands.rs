@@ -8,6 +8,7 @@ use splitbrain_record::{CommandKind, ExecutionEnd};
 use crate::support::scripts::{ASSERTING_NODE, BARE_TARGET, Project};
 
 #[test]
+#[ignore = "long"]
 fn the_shell_example_fails_with_asynchronous_replication_and_passes_with_raft() {
     let project = Project::new(&[]);
     project.splitbrain("init --example order-numbers", 0, &[]);
@@ -92,6 +93,7 @@ fn the_commands_can_be_killed_paused_and_cut_off() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_sqlite_example_loses_commits_only_without_syncs() {
     needs!(Fuse);
     let project = Project::new(&[]);

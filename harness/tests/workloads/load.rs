@@ -195,6 +195,7 @@ fn standing_watches(history: &History, node: u16) -> Vec<&Operation> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_standing_watch_lasts_until_its_node_or_the_load_ends() {
     let kill = "kill: { node: n1, at: 1500ms, for: 100ms }";
     let (_, history) = run_watches(&streaming_store(""), kill, PASS, &[]);

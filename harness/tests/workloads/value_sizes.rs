@@ -55,6 +55,7 @@ fn a_range_mixes_sizes_and_a_program_gets_the_largest() {
 }
 
 #[test]
+#[ignore = "long"]
 fn comparisons_match_and_lists_fit_when_sizes_are_mixed() {
     let directory = tempfile::tempdir().unwrap();
     let suite = indoc! {"
