@@ -153,7 +153,7 @@ test_search() {
   apply_job search.yaml
   await 300 has_run_a_plan
   kubectl delete pod --selector $first_part
-  await 600 has_ended splitbrain-campaign
+  await 600 has_ended splitbrain-search
 
   apply_job merge.yaml
   await 120 has_ended splitbrain-merge
@@ -161,7 +161,7 @@ test_search() {
   # The resumed part keeps its earlier plans, and runs four more.
   grep -q 'Tried 1[3-6] plans' output || fail "the report is incomplete"
   grep -q '^PASS' output || fail "the search did not pass"
-  kubectl delete job/splitbrain-campaign job/splitbrain-merge pvc/splitbrain-results
+  kubectl delete job/splitbrain-search job/splitbrain-merge pvc/splitbrain-results
 }
 
 # Prints the Job in the guide, for the release suite and the test images.
