@@ -3,7 +3,7 @@
 //! Traffic takes one of two paths. A `switch` carries the frames between network namespaces and
 //! between containers. `proxies` carry the clients' connections, and also the connections between
 //! nodes when we can't use a switch. Both implement [`Links`], and a cut on either behaves like a
-//! packet filter on a Linux bridge; `harness/tests/probes/` compares them with a real bridge.
+//! packet filter on a Linux bridge; `harness/tests/network/probes.rs` compares them with a real one.
 //!
 //! Links are directed. For example, to isolate n1 from the other nodes, a fault cuts `n1->n2`,
 //! `n2->n1`, `n1->n3` and `n3->n1`. It then reads those links' counters to prove that traffic was
