@@ -6,4 +6,3 @@ pub mod github;
 pub mod junit;
 pub mod markdown;
 pub mod svg;
-pub mod verdicts;
