@@ -7,7 +7,7 @@ spec: { accessModes: [ReadWriteMany], resources: { requests: { storage: 1Gi } } 
 ---
 apiVersion: batch/v1
 kind: Job
-metadata: { name: splitbrain-campaign }
+metadata: { name: splitbrain-search }
 spec:
   completionMode: Indexed
   completions: 3
