@@ -53,8 +53,8 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
     remarks
 }
 
-const PANIC_ADVICE: &str = "to fail a test as soon as a node logs such a line, add a part of it to the \
-                            target, as in `crash: [panicked at]`";
+const PANIC_ADVICE: &str = "if such a line always means a bug, add a part of it to the target, as in \
+                            `crash: [panicked at]`, and it fails a test at once";
 
 /// Quotes the first panics that the nodes' runtimes reported, and that are no finding. Beside a failure,
 /// a thread that has died is often its cause.
