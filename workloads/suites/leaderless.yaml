@@ -2,7 +2,7 @@
 #
 # Any node coordinates a request. Each key has `n` replicas, of which a read asks `r` and a write `w`
 # (3, 2 and 2 by default). A canary turns one safeguard off, and its control has the same plan with
-# the safeguard on. node/README.md explains the results.
+# the safeguard on. node/README.md lists the anomalies.
 suite: leaderless
 target: { store: { profile: leaderless } }
 consistency: regular

@@ -2,7 +2,7 @@
 #
 # Every node accepts writes and passes them on later. A canary turns one safeguard off, and its control
 # has the same plan with the safeguard on. The partitions last until the load ends, because later
-# writes would overwrite the conflicts. node/README.md explains the results.
+# writes would overwrite the conflicts. node/README.md lists the anomalies.
 suite: multi-leader
 target: { store: { profile: multi-leader } }
 defaults: { clients: 6, rate: 100, duration: 4s, timeout: 1s }

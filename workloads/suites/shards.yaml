@@ -3,7 +3,7 @@
 #
 # Each shard is a group with its own leader, and any node routes. The `reshard` task moves about half of
 # the keys to other groups. A canary turns one safeguard off, and its control has the same plan with the
-# safeguard on. node/README.md explains the results.
+# safeguard on. node/README.md lists the anomalies.
 suite: shards
 target: { store: { profile: sharded } }
 defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }
