@@ -1,5 +1,5 @@
 //! Profiles: named presets for all switches.
-//! `node/README.md` says which real system's configuration each one mirrors.
+//! `splitbrain list profiles` says which real system's configuration each one mirrors.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Sharding: each process runs several single-leader groups, and each group owns some key ranges.
-//! `node/README.md` describes the switches.
+//! `splitbrain list switches` describes the switches.
 //!
 //! A node hosts replicas for some or all groups (`groups.rs`), which share one log (`disk.rs`). It
 //! forwards requests for the other groups (`forward.rs`). There is no separate shard map service:
