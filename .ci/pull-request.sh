@@ -35,6 +35,9 @@ check_sources() {
   else
     skip cargo-deny "it could not be installed"
   fi
+
+  # A new dependency without a license file would otherwise only fail the next release.
+  step 5m "license notices" sh -c "scripts/notices.py $(rustc --print host-tuple) >/dev/null"
 }
 
 # Prints the directory in which `splitbrain install` has compiled the drivers' dependencies.

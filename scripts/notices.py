@@ -42,6 +42,13 @@ def packaged_notices(crate):
     return [text for text in texts if not text.startswith("../")]
 
 
+def sibling_notices(crate: dict, crates: list[dict]) -> list[str]:
+    """Returns the notices of another crate with the same repository and license, which often has the only copy."""
+    origin = (crate["repository"], crate["license"])
+    siblings = [other for other in crates if other["repository"] and (other["repository"], other["license"]) == origin]
+    return next(filter(None, map(packaged_notices, siblings)), [])
+
+
 def standard_notice(crate):
     """Returns the text of a license that the crate offers. Some crates are published without one."""
     choices = re.split(" OR |/", crate["license"] or "")
@@ -59,8 +66,9 @@ def main(triple):
     # Many crates have the same text, which is printed only once.
     crates_by_notice = defaultdict(set)
     for manifest in MANIFESTS:
-        for crate in linked_crates(manifest, triple):
-            for notice in packaged_notices(crate) or [standard_notice(crate)]:
+        crates = linked_crates(manifest, triple)
+        for crate in crates:
+            for notice in packaged_notices(crate) or sibling_notices(crate, crates) or [standard_notice(crate)]:
                 crates_by_notice[notice].add(f"{crate['name']} {crate['version']} ({crate['license']})")
 
     sys.stdout.reconfigure(encoding="utf-8")
