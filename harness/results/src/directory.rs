@@ -24,11 +24,9 @@
 //!
 //! All links are relative, so the directory can be copied to another machine.
 
-use std::ffi::OsStr;
 use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 use std::{fs, io};
 
 use anyhow::Context as _;
@@ -41,7 +39,7 @@ use super::claim::claim;
 use super::in_use::InUseGuard;
 use super::logs::{self, LOGS};
 use super::nofollow::{self, Dir};
-use super::sparse::{self, shrink};
+use super::sparse::shrink;
 use super::{compressed, private, secret};
 
 /// The name of the link to the newest results.
@@ -56,7 +54,7 @@ pub(crate) const SCRATCH: &str = "scratch";
 pub(crate) const IMAGE: &str = "image";
 pub(crate) const RECORDING: &str = "recording";
 /// A data snapshot, taken when a run is stopped early.
-const FROZEN: &str = "frozen";
+pub(crate) const FROZEN: &str = "frozen";
 /// How the directories with copies of damaged files begin. A number follows.
 pub(crate) const DAMAGED: &str = "damaged-";
 /// The control and counter files for a node's file layer.
@@ -420,24 +418,6 @@ impl RunDirectory {
     /// The crash image that this run started from. It's laid out like a run directory.
     pub fn image(&self) -> RunDirectory {
         self.inner(IMAGE)
-    }
-
-    /// Copies the files next to a node's data, such as its configuration, into `to`. Only includes
-    /// files created before `time`.
-    pub fn copy_configuration(
-        &self,
-        node: NodeId,
-        time: SystemTime,
-        to: &RunDirectory,
-    ) -> io::Result<()> {
-        let is_ours = |name: &OsStr| {
-            [DATA, DISK, FROZEN, ASSERTIONS].iter().chain(&LOGS).any(|ours| name == *ours)
-                || name.to_string_lossy().starts_with(DAMAGED)
-        };
-        let is_wanted = |name: &OsStr, file: &fs::Metadata| {
-            !is_ours(name) && file.created().or(file.modified()).is_ok_and(|created| created < time)
-        };
-        sparse::copy_some(&self.open_node(node)?, &to.open_node(node)?, is_wanted)
     }
 
     /// Removes the nodes' data, along with any copies of it. Keeps the logs.

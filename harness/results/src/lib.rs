@@ -13,6 +13,7 @@ pub mod archive;
 mod changes;
 pub mod claim;
 pub mod compressed;
+mod configuration;
 pub mod damage;
 pub mod directory;
 mod edited;

@@ -39,7 +39,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
         &[
             "archive",
             "log_index stored withheld",
-            "abandoned changes damage latest origin plan summary",
+            "abandoned changes configuration damage latest origin plan summary",
             "directory",
             "in_use log_cap",
             "edited logs write_behind",

@@ -379,6 +379,11 @@ impl LocalHost {
             .and_then(|directory| assertions::files::create_for_start(&directory))
             .with_context(|| format!("cannot create {node}'s assertion file"))?;
         env.extend(assertions::files::environment(&absolute(run.node(node).join(own))?));
+        if self.is_recorded() {
+            run.keep_first_configuration(node)
+                .with_context(|| format!("cannot save {node}'s configuration"))?;
+        }
+
         let argv = self.wrap(node, command)?;
         let (program, args) = argv.split_first().context("a node has no program")?;
         let cwd = absolute(run.node(node))?;
