@@ -117,7 +117,10 @@ impl Space {
         }
 
         let plans = plan::expand(&suite, kinds, Seed(0), None);
-        Ok(plans.map_err(Refusal::unsupported)?.remove(0))
+        let plan = plans.map_err(Refusal::unsupported)?.remove(0);
+
+        // A suite has no key for the standard test that a run belongs to.
+        Ok(PlannedRun { test: self.subject.variants[0].base.test.clone(), ..plan })
     }
 
     /// Builds a test from `parts`. Each part is a template from `parts.yaml` with variables, such

@@ -56,6 +56,19 @@ fn tests_wait_for_the_measurements_and_follow_the_failover_time() {
 }
 
 #[test]
+fn a_run_for_crash_images_knows_its_test_and_so_the_bugs_listed_for_it() {
+    let suite = standard(small("nodes: 3"));
+    let template = list::TESTS.iter().find(|test| test.name == "crash-images").unwrap();
+    let variant = &suite.space.subject.variants[0];
+    let images = suite.image_plans("crash-images", template, variant).remove(0);
+
+    let run = variant.base.to_suite("recording").tests.remove(0);
+    let space = StandardSuite::new(images.subject, &[], 1, None).unwrap().space;
+    let plan = space.plan(run).unwrap();
+    assert_eq!(plan.test.as_deref(), Some("crash-images"));
+}
+
+#[test]
 fn without_a_failover_faults_follow_the_slowest_convergence() {
     let converged =
         |secs| Outcome { convergence: Some(Time::from_secs(secs)), ..Outcome::assumed() };
