@@ -20,8 +20,9 @@ const ERROR_MARKERS: [&str; 11] = [
 ];
 
 /// Substrings that mark a program's dying message. None of them appears in its stack frames.
-const FATAL_MARKERS: [&str; 8] = [
+const FATAL_MARKERS: [&str; 9] = [
     "assertion failure: ",
+    "invariant failure",
     "panic: ",
     "fatal error: ",
     "panicked at ",
@@ -252,6 +253,13 @@ TornRecord: at offset 12
 closing the log
 ";
         assert_eq!(cause(log), "TornRecord: at offset 12");
+    }
+
+    #[test]
+    fn a_failed_invariant_is_preferred_to_the_report_of_the_abort() {
+        let invariant = r#"{"s":"F","msg":"Invariant failure","attr":{"expr":"status.isOK()"}}"#;
+        let abort = r#"{"s":"F","msg":"Writing fatal message","attr":{"message":"\n"}}"#;
+        assert_eq!(cause(&format!("{invariant}\n{abort}\n")), invariant);
     }
 
     #[test]
