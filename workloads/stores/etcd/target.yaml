@@ -197,7 +197,7 @@ explore:
 
 # docs/bugs.md describes them.
 bugs:
-  - { symptoms: [lock-lost, two-holders], under: [pause], log: failed to revoke lease, versions: ["3.6.17"], issue: "https://github.com/etcd-io/etcd/issues/15247" }
+  - { symptoms: [lock-lost, two-holders], under: [pause], log: failed to revoke lease, versions: ["3.4.23", "3.6.17"], issue: "https://github.com/etcd-io/etcd/issues/15247" }
   - { symptoms: stale-read, tests: [late-responses], versions: ["3.0 to 3.4.41", "3.5.0 to 3.5.27", "3.6.0 to 3.6.8"], issue: "https://github.com/etcd-io/etcd/issues/20418" }
   - { symptoms: duplicate, log: applying snapshot, versions: ["3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/15271" }
   # Only a snapshot file that is left over after a restart is logged with this ending.
