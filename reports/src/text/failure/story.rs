@@ -11,7 +11,9 @@ use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::measure::END;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation;
-use splitbrain_record::{Check, CheckName, RunRecord, RunResult, SuiteRecord, units};
+use splitbrain_record::{
+    Check, CheckName, FaultId, FaultRecord, RunRecord, RunResult, SuiteRecord, units,
+};
 
 use super::milestones::{Milestone, Subject, milestones};
 use super::symptoms::Medium;
@@ -106,6 +108,7 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
 
     let nearest =
         violation::nearest_fault(run, &detail.history, &detail.events).map(|fault| fault.id);
+    let lasting = active_at_broken_gate(run);
     // A lost write appears when it was sent, so the faults that destroyed it come later.
     let is_loss = run.main_kind() == Some(AnomalyKind::LostWrite);
     let close_faults = faults_around(events, focus, if is_loss { FAULTS_AFTER_LOSS } else { 0 });
@@ -113,7 +116,7 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
     events.sort_by_key(|event| {
         let rank = match event.subject {
             Subject::Symptom if symptoms.contains(&event.at) => 0,
-            Subject::Fault(id) if Some(id) == nearest => 0,
+            Subject::Fault(id) if Some(id) == nearest || lasting.contains(&id) => 0,
             Subject::FinalRestart => 0,
             subject if close_faults.contains(&subject) => 1,
             Subject::Heal(id) if Some(id) != nearest => 3,
@@ -123,6 +126,18 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
         let weight = if event.at > focus { 3 } else { 1 };
         (rank, weight * event.at.0.abs_diff(focus.0))
     });
+}
+
+/// Returns the faults that were active when a gate broke. A long delay may have begun before all others.
+fn active_at_broken_gate(run: &RunRecord) -> Vec<FaultId> {
+    let gates = run.failures().filter(|finding| finding.symptom.anomaly().is_none());
+    let Some(broken) = gates.filter_map(|finding| finding.proven).min() else { return Vec::new() };
+
+    let is_active = |fault: &&FaultRecord| {
+        fault.began().is_some_and(|began| began <= broken)
+            && fault.ended().is_none_or(|ended| broken <= ended)
+    };
+    run.faults.iter().filter(is_active).map(|fault| fault.id).collect()
 }
 
 /// Returns the [`FAULTS_KEPT`] faults closest to `focus`, of which at most `later_max` come after it.
@@ -169,5 +184,27 @@ fn obstacle(doc: &mut Document, run: &RunRecord) {
         && !run.operations.is_empty()
     {
         operations::section(doc, run);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::{Finding, Symptom};
+
+    use super::*;
+    use crate::tests::samples;
+
+    #[test]
+    fn a_fault_matters_to_a_gate_only_while_it_is_active() {
+        let mut run = samples::lost_write_on_raft().0.runs.remove(0);
+        let fault = run.faults[0].clone();
+        let mut active_at = |proven: Micros| {
+            let stall = Finding::new(Symptom::Check(CheckName::Progress), "no write succeeded");
+            run.findings = vec![Finding { proven: Some(proven), ..stall }];
+            active_at_broken_gate(&run)
+        };
+
+        assert_eq!(active_at(fault.began().unwrap()), [fault.id]);
+        assert!(!active_at(fault.ended().unwrap() + Micros(1)).contains(&fault.id));
     }
 }
