@@ -123,7 +123,7 @@ impl Failover {
                 format!("A failover after a partition takes {time}.")
             }
             Failover::Measured(Cause::Kill, time) => {
-                format!("A failover takes {time} after a kill; a partition caused none.")
+                format!("A failover takes {time} after a kill; we saw none after a partition.")
             }
             Failover::Measured(Cause::Promotion, time) => {
                 format!("A failover needs `promote`, and takes {time}.")
