@@ -17,6 +17,8 @@ list)
     printf '{"voters":[%s],"learners":[%s]}\n' "$(addresses true)" "$(addresses false)"
     ;;
 remove)
+    # A server leaves whatever VIA thinks, so we first make sure that VIA still has a quorum.
+    curl --fail --silent --show-error --noproxy '*' --max-time 2 "http://$2/v1/catalog/nodes?consistent" >/dev/null
     # A running server must leave by itself, or gossip would bring it back.
     call PUT "$3" agent/leave || call PUT "$2" "agent/force-leave/$4"
     ;;

@@ -69,8 +69,9 @@ conformance:
 
 tasks:
   snapshot:
-    steps: ["curl -fsS -m 5 -o /dev/null http://{client}/v1/snapshot?stale"]
-    observe: { GET: /v1/agent/self, value: /Stats/raft/last_snapshot_index }
+    steps: ["curl -fsS -m 5 -o {folder}/saved.snapshot http://{client}/v1/snapshot?stale"]
+    # The server's `last_snapshot_index` also changes with its periodic snapshots.
+    observe: sh -c 'cksum "$0" 2>/dev/null || echo none' {folder}/saved.snapshot
 explore:
   set: { reads: consistent }
   guarantees:
