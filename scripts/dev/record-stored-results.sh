@@ -50,8 +50,14 @@ record pass 0 run suite.yaml --only killed
 record failure 1 run unsafe.yaml
 record part-1 0 run suite.yaml --part 1/2
 record part-2 0 run suite.yaml --part 2/2
+record budget 0 run store --standard --set segment-bytes=65536 --only kill --only walk --budget 25s
+record repeated 0 run suite.yaml --only healthy --repeat 2
 record search 1 explore store --set nodes=1 --set segment-bytes=65536 --set bug=acknowledge-before-fsync \
   --crash-images --first --no-shrink --part 1/2 --budget 1m
+
+# A proof has no link `latest`, and takes its seed from the failure.
+splitbrain replay results/failure --prove --suite unsafe.yaml --set fsync=always --old fsync=never --quiet --out proofs
+mv proofs/*-proof results/proof
 
 # A node that has saved a snapshot, and has more writes in its log.
 address=127.77.0.1:7001
@@ -67,7 +73,7 @@ wait "$node" || node=
 
 cp -a results scratch
 cd scratch
-for command in {report,check}\ {pass,failure,failure/power-failure,part-1,search} logs\ {pass,failure,search} \
+for command in {report,check}\ {pass,failure,failure/power-failure,part-1,search,budget,repeated,proof} logs\ {pass,failure,search} \
   "merge part-1 part-2" "merge part-2" "merge search"; do
   code=0
   # shellcheck disable=SC2086 # The command is split on purpose.
