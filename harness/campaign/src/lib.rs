@@ -16,13 +16,15 @@ pub mod findings;
 mod plans;
 mod refusal;
 pub mod replay;
-mod sequential_test;
+pub mod results;
 pub mod shrink;
 pub mod standard;
 pub mod subject;
 pub mod suite;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 mod upgrade;
 
 use splitbrain_config::usage::usage;
@@ -41,7 +43,7 @@ fn fingerprint(data: &impl serde::Serialize) -> String {
 
 /// Serializes a plan as a suite with a single test, without its passwords.
 fn to_yaml(plan: &PlannedRun) -> String {
-    splitbrain_results::plan::to_text(&plan.to_suite(&plan.name), &[])
+    splitbrain_results::plan::to_text(&plan.to_suite(&plan.name()), &[])
 }
 
 /// Parses what [`to_yaml`] wrote. `file` names the source in error messages.

@@ -14,7 +14,7 @@ use splitbrain_config::from_json;
 use splitbrain_config::usage::usage;
 use splitbrain_history::level::Conflicts;
 use splitbrain_history::operation::{Capability, OpKind, Reason};
-use splitbrain_record::{Diagnostic, Expect, KnownBug, Purpose, RequiredEvidence};
+use splitbrain_record::{Diagnostic, Expect, KnownBug, Purpose, RequiredEvidence, RunId, TestId};
 use splitbrain_runner::inputs;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::probe::cluster::refusal_of_keys;
@@ -52,6 +52,7 @@ pub struct Given {
 }
 
 /// A store under test.
+#[derive(Clone)]
 pub struct Subject {
     /// One variant per guarantee. There is at least one.
     pub(crate) variants: Vec<Variant>,
@@ -186,12 +187,15 @@ impl Subject {
         Subject { variants: vec![variant], given: self.given.clone(), kinds: self.kinds.clone() }
     }
 
-    /// Adds the known bugs that name this standard `test` to its `plan`. Every plan already has the others.
-    pub(crate) fn add_known_bugs(&self, test: &str, plan: &mut PlannedRun) {
-        plan.test = Some(test.to_string());
+    /// Makes `plan` a run of a standard test, with the known bugs that name that test. Every plan already has
+    /// the others.
+    pub(crate) fn assign(&self, id: RunId, plan: &mut PlannedRun) {
+        let test = id.test.to_string();
+        plan.id = id;
+
         let of_target = self.variants[0].description.tolerated_bugs(self.given.accepts_bugs);
         let all = self.given.known.iter().chain(&of_target);
-        for bug in all.filter(|bug| bug.applies_to(test)) {
+        for bug in all.filter(|bug| bug.applies_to(&test)) {
             if !plan.known.contains(bug) {
                 plan.known.push(bug.clone());
             }
@@ -222,7 +226,7 @@ impl Subject {
             let levels = (base.consistency, &base.levels);
             variants.push((description, settings, levels, sizes, test, upgrade));
         }
-        super::fingerprint(&(variants, options))
+        super::fingerprint(&inputs::portable(json!([variants, options])))
     }
 
     /// Returns a variant's target with the settings that make snapshots frequent.
@@ -460,7 +464,8 @@ fn check(exploration: &Exploration) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn describe(target: &TargetSpec, kinds: &KnownTargets) -> anyhow::Result<Description> {
+/// Returns a target's description, with its settings applied.
+pub(crate) fn describe(target: &TargetSpec, kinds: &KnownTargets) -> anyhow::Result<Description> {
     let kind = target.kind_in(kinds).context("a planned run has a known target")?;
     kind.with(&target.all_settings()).map_err(usage)
 }
@@ -468,6 +473,7 @@ fn describe(target: &TargetSpec, kinds: &KnownTargets) -> anyhow::Result<Descrip
 /// Removes a plan's faults, along with all limits and expectations that were chosen for them.
 fn without_schedule(plan: PlannedRun) -> PlannedRun {
     PlannedRun {
+        id: RunId::new(TestId::search()),
         purpose: Purpose::Test,
         faults: Vec::new(),
         in_order: false,

@@ -1,7 +1,7 @@
 //! Cleans up after a harness that was killed.
 //!
 //! Such a harness leaves its [lock file](crate::in_use) behind, unlocked. The next sweep removes the
-//! nodes' data, which only wastes space, and keeps the histories, events and logs.
+//! nodes' data from the runs that were cut short, where it only wastes space. It keeps all other files.
 //!
 //! We only remove things if [`is_ours`] holds, and we never follow links.
 
@@ -21,8 +21,9 @@ use super::nofollow::{Access, Dir};
 const DEPTH_MAX: usize = 4;
 
 /// Removes node data from every directory in `out` whose harness was killed, and returns those
-/// directories. If this fails, the next sweep tries again.
-pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
+/// directories. If this fails, the next sweep tries again. `kept` is given such a directory, and returns the
+/// runs in it that keep their data.
+pub fn sweep(out: &Path, kept: &dyn Fn(&Path) -> Vec<PathBuf>) -> io::Result<Vec<PathBuf>> {
     let mut swept = Vec::new();
     let parent = Dir::trusted(out)?;
     for name in parent.subdirectories()? {
@@ -36,25 +37,31 @@ pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
         }
 
         let was_edited = edited::is_edited(&dir);
-        remove_data_of_runs(&dir, DEPTH_MAX)?;
+        let path = out.join(&name);
+        remove_data_of_runs(&dir, &path, &kept(&path), DEPTH_MAX)?;
         dir.remove(RUNNING)?;
         if !was_edited {
             edited::seal(&dir)?;
         }
-        swept.push(out.join(name));
+        swept.push(path);
     }
 
     swept.sort();
     Ok(swept)
 }
 
-fn remove_data_of_runs(dir: &Dir, depth: usize) -> io::Result<()> {
+fn remove_data_of_runs(dir: &Dir, path: &Path, kept: &[PathBuf], depth: usize) -> io::Result<()> {
     for name in dir.subdirectories()? {
+        let path = path.join(&name);
         let inner = dir.dir(name)?;
+        if kept.contains(&path) {
+            continue;
+        }
+
         if has_nodes(&inner) {
             remove_data(&inner)?;
         } else if depth > 0 {
-            remove_data_of_runs(&inner, depth - 1)?;
+            remove_data_of_runs(&inner, &path, kept, depth - 1)?;
         }
     }
     Ok(())
@@ -70,6 +77,10 @@ mod tests {
     use super::*;
     use crate::claim::{CLAIM, claim};
     use crate::in_use::{InUseGuard, writer};
+
+    fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
+        super::sweep(out, &|_| Vec::new())
+    }
 
     /// Creates a suite directory with a history and one node's data.
     fn suite(out: &Path, name: &str) -> (PathBuf, PathBuf) {
@@ -127,6 +138,17 @@ mod tests {
         assert!(!data.exists());
         assert!(folder.join("leader-killed/history.jsonl").exists());
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new(), "once is enough");
+    }
+
+    #[test]
+    fn a_run_that_is_kept_keeps_its_data() {
+        let out = tempfile::tempdir().unwrap();
+        let (folder, data) = suite(out.path(), "killed");
+        fs::write(folder.join(RUNNING), "").unwrap();
+
+        let swept = super::sweep(out.path(), &|suite| vec![suite.join("leader-killed")]).unwrap();
+        assert_eq!(swept, [folder]);
+        assert!(data.join("log").exists());
     }
 
     #[test]

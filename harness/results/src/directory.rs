@@ -142,7 +142,8 @@ impl SuiteDirectory {
         Ok(SuiteDirectory { in_use: Some(Arc::new(InUseGuard::mark(dir)?)), ..directory })
     }
 
-    /// Opens an earlier search's directory, so that we can continue the search.
+    /// Opens an earlier command's directory, so that we can continue it. Fails with `ResourceBusy` if another
+    /// command is writing to it.
     pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
         let in_use = Some(Arc::new(InUseGuard::resume(Dir::trusted(path)?)?));
         Ok(SuiteDirectory { in_use, ..SuiteDirectory::at(path) })
@@ -177,6 +178,15 @@ impl SuiteDirectory {
                 // An old link would lead to the wrong results.
                 nofollow::remove(&latest)
             }
+        }
+    }
+
+    /// Links a test's name to the run that stands for it, if that run has another name. The link is only a
+    /// convenience, so an error is ignored.
+    pub fn link_title(&self, run: &RunRecord) {
+        let title = run.title();
+        if title != run.directory && nofollow::stays_below(title.as_ref()) {
+            symlink(&run.directory, self.path.join(title)).ok();
         }
     }
 

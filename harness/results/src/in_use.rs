@@ -4,6 +4,8 @@
 //! exit. For example, if CI kills a harness with SIGKILL, the file stays behind but the kernel
 //! releases the lock. Anyone who can lock the file then knows that the harness is dead.
 //!
+//! The harness also locks the directory itself, so that no second command resumes or prunes it meanwhile.
+//!
 //! If the harness can't write its summary, it renames the file to `unfinished` instead. That needs no
 //! disk space, tells readers that the summary is out of date, and keeps the
 //! [sweep](crate::abandoned) away from the data.
@@ -13,9 +15,10 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 
-use super::claim::{RUNNING, read_prefix};
+use super::claim::{CLAIM, RUNNING, read_prefix};
 use super::edited;
 use super::nofollow::{self, Access, Dir};
 
@@ -28,6 +31,7 @@ pub struct InUseGuard {
     dir: Dir,
     /// `None` if the file system has no locks. The directory is then never swept.
     _lock: Option<Flock<File>>,
+    _exclusive: Option<Flock<File>>,
     /// Whether the user had changed the directory before we resumed it.
     was_edited: bool,
     is_summary_stale: AtomicBool,
@@ -39,7 +43,7 @@ impl InUseGuard {
         InUseGuard::lock(dir, false)
     }
 
-    /// Marks the directory of an earlier command.
+    /// Marks the directory of an earlier command. Fails with `ResourceBusy` if that command is still running.
     pub fn resume(dir: Dir) -> io::Result<InUseGuard> {
         let was_edited = edited::is_edited(&dir);
         InUseGuard::lock(dir, was_edited)
@@ -51,6 +55,8 @@ impl InUseGuard {
     }
 
     fn lock(dir: Dir, was_edited: bool) -> io::Result<InUseGuard> {
+        let exclusive = lock_exclusively(&dir)?;
+
         let mut lock = None;
         // Lock the file before giving it its name, so that a sweep never finds it unlocked.
         let marked = dir.replace(Path::new(RUNNING), |mut file| {
@@ -62,14 +68,20 @@ impl InUseGuard {
 
         match marked {
             Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error),
-            _ => Ok(InUseGuard { dir, _lock: lock, was_edited, is_summary_stale: false.into() }),
+            _ => Ok(InUseGuard {
+                dir,
+                _lock: lock,
+                _exclusive: exclusive,
+                was_edited,
+                is_summary_stale: false.into(),
+            }),
         }
     }
 }
 
 impl Drop for InUseGuard {
     fn drop(&mut self) {
-        // The lock is still held. If the removal fails, a later sweep removes the nodes' data.
+        // The lock is still held. If the removal fails, a later sweep cleans up.
         if *self.is_summary_stale.get_mut() {
             mark_unfinished(&self.dir).ok();
         } else {
@@ -80,6 +92,19 @@ impl Drop for InUseGuard {
         if !self.was_edited {
             edited::seal(&self.dir).ok();
         }
+    }
+}
+
+/// Keeps other commands from changing a directory. Returns `None` if the file system can't lock one.
+pub(crate) fn lock_exclusively(dir: &Dir) -> io::Result<Option<Flock<File>>> {
+    let is_held = |file| Flock::lock(file, FlockArg::LockSharedNonblock).is_err();
+    let reopened = File::open(dir.entry(CLAIM)?.path().with_file_name("."))?;
+    match Flock::lock(reopened, FlockArg::LockExclusiveNonblock) {
+        Err((_, Errno::EWOULDBLOCK)) => Err(io::ErrorKind::ResourceBusy.into()),
+        _ if dir.file(RUNNING, Access::Read).is_ok_and(is_held) => {
+            Err(io::ErrorKind::ResourceBusy.into())
+        }
+        locked => Ok(locked.ok()),
     }
 }
 
@@ -111,6 +136,18 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn only_one_command_at_a_time_writes_to_a_directory() {
+        let out = tempfile::tempdir().unwrap();
+        let resume = || InUseGuard::resume(Dir::open(out.path()).unwrap());
+
+        let first = resume().unwrap();
+        assert_eq!(resume().unwrap_err().kind(), io::ErrorKind::ResourceBusy);
+        assert!(writer(out.path()).unwrap().alive);
+        drop(first);
+        assert!(resume().is_ok());
+    }
 
     #[test]
     fn writer_reports_the_process_and_whether_it_is_alive() {

@@ -16,6 +16,7 @@ pub mod compressed;
 mod configuration;
 pub mod damage;
 pub mod directory;
+pub mod draft;
 mod edited;
 pub mod hash;
 pub mod in_use;

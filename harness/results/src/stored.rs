@@ -1,8 +1,9 @@
 //! Lists the results stored by earlier commands, and decides which can be pruned.
 
-use std::fs;
+use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::{fs, io};
 
 use anyhow::Context as _;
 use chrono::{Local, NaiveDateTime, TimeDelta};
@@ -14,6 +15,9 @@ use super::directory::{LATEST, SuiteDirectory, created_at};
 use super::nofollow::Dir;
 use super::sparse::on_disk;
 use super::{claim, edited, in_use, latest};
+
+/// How a directory's name begins while `prune` is removing it.
+const DOOMED: &str = ".pruned-";
 
 /// The results of one earlier command.
 #[derive(Clone, Debug)]
@@ -116,6 +120,18 @@ impl StoredRun {
         claim::is_ours(&dir) && !self.is_renamed() && !edited::is_edited(&dir)
     }
 
+    /// Removes this directory from `out`. We rename it first, so that [`finish_removals`] can tell the rest
+    /// from edited results, if we are interrupted.
+    pub fn remove(&self, out: &Path) -> anyhow::Result<()> {
+        let remove = || {
+            let _lock = in_use::lock_exclusively(&Dir::open(&out.join(&self.name))?)?;
+            let doomed = format!("{DOOMED}{}", self.name);
+            fs::rename(out.join(&self.name), out.join(&doomed))?;
+            remove_doomed(&Dir::trusted(out)?, doomed.as_ref())
+        };
+        remove().with_context(|| format!("cannot remove {}", out.join(&self.name).display()))
+    }
+
     /// Returns whether the user has changed the words after the timestamp, as in `…-release-keep`.
     fn is_renamed(&self) -> bool {
         let Some(summary) = &self.summary else { return false };
@@ -123,6 +139,29 @@ impl StoredRun {
         let original = Path::new(&summary.directory).file_name().unwrap_or_default();
         original.to_string_lossy().splitn(3, '-').last() != Some(title)
     }
+}
+
+/// Removes what an interrupted `prune` has left in `out`.
+pub fn finish_removals(out: &Path) -> io::Result<()> {
+    let out = Dir::trusted(out)?;
+    for name in out.subdirectories()? {
+        if name.to_string_lossy().starts_with(DOOMED) {
+            let dir = out.dir(&name)?;
+            if claim::is_ours(&dir) || dir.list()?.is_empty() {
+                remove_doomed(&out, &name)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The claim goes last, because it allows us to remove the rest.
+fn remove_doomed(out: &Dir, name: &OsStr) -> io::Result<()> {
+    let dir = out.dir(name)?;
+    for (entry, _) in dir.list()?.into_iter().filter(|(entry, _)| entry != claim::CLAIM) {
+        dir.remove(entry)?;
+    }
+    out.remove(name)
 }
 
 #[cfg(test)]
@@ -148,6 +187,20 @@ mod tests {
         let runs = list(out.path()).unwrap();
         let runs: Vec<_> = runs.iter().map(|run| (run.name.as_str(), run.running)).collect();
         assert_eq!(runs, [("20261121-095148-killed", false), ("20261121-095149-shrink", true)]);
+    }
+
+    #[test]
+    fn an_interrupted_removal_is_finished_unless_the_directory_is_not_ours() {
+        let out = tempfile::tempdir().unwrap();
+        let [ours, theirs] =
+            ["ours", "theirs"].map(|name| out.path().join(format!("{DOOMED}{name}")));
+        for directory in [&ours, &theirs] {
+            fs::create_dir_all(directory.join("kill/nodes")).unwrap();
+        }
+        claim::claim(&Dir::open(&ours).unwrap()).unwrap();
+
+        finish_removals(out.path()).unwrap();
+        assert!(!ours.exists() && theirs.join("kill/nodes").exists());
     }
 
     fn stored(name: &str, result: Option<RunResult>) -> StoredRun {

@@ -148,7 +148,6 @@ pub fn empty(result: splitbrain_record::RunResult) -> SuiteRecord {
         plan: Default::default(),
         runs: Vec::new(),
         discarded: Vec::new(),
-        repeated: Vec::new(),
         part: None,
         repeat: None,
         has_answer: false,

@@ -1,12 +1,13 @@
 //! `splitbrain archive`: packs results into one file that is safe to share.
 
-use std::fs::File;
+use std::io;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Diagnostic, units};
 use splitbrain_results::archive::{self, LeftOut};
+use splitbrain_results::draft::Draft;
 use splitbrain_results::secret;
 
 use super::failure::{CommandResult, Failure};
@@ -38,14 +39,14 @@ pub(super) fn main(args: &Args) -> CommandResult {
         )));
     }
 
-    let file = File::create_new(&args.file).map_err(|error| {
+    let cannot_create = |error: io::Error| {
         let help = "give the name of a new file, in a directory that you can write to";
         Failure::usage(Diagnostic::new(format!("cannot create {name}: {error}"), help))
-    })?;
-    let left_out = archive::pack(&args.out, &file)
-        // A part of an archive must not be taken for the whole.
-        .inspect_err(|_| _ = std::fs::remove_file(&args.file))
+    };
+    let draft = Draft::create(&args.file).map_err(cannot_create)?;
+    let left_out = archive::pack(&args.out, draft.as_file())
         .with_context(|| format!("cannot pack {out} into {name}"))?;
+    let file = draft.publish().map_err(cannot_create)?;
 
     for LeftOut { path, reason } in left_out.iter().take(NAMED_MAX) {
         print(&secret::masked(&format!("left out {}: {reason}\n", args.out.join(path).display())));

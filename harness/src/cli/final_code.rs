@@ -72,6 +72,8 @@ mod tests {
         let mut failed = empty(RunResult::Fail);
         failed.discarded.push(splitbrain_record::RunOutcome {
             name: "a".to_string(),
+            id: splitbrain_record::RunId::own("a"),
+            verified: Default::default(),
             result: RunResult::Fail,
             why: String::new(),
             assertions: Default::default(),

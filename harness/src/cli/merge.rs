@@ -7,12 +7,13 @@ use splitbrain_campaign::campaign::log::Kind;
 use splitbrain_campaign::campaign::merge::{self, Results};
 use splitbrain_campaign::explore::outcome;
 use splitbrain_judge::ExitCode;
+use splitbrain_record::{RunResult, page};
 use splitbrain_reports::text;
 
 use super::arguments::results_path;
 use super::failure::CommandResult;
 use super::output::Output;
-use super::screen::print;
+use super::screen::{eprint, print};
 use super::style::{self, StyleArgs};
 
 #[derive(clap::Args)]
@@ -38,20 +39,39 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> CommandResult {
     let output = Output { out: args.out.clone(), quiet: true, style: args.style };
     let parts = merge::open(&args.parts)?;
-    let Results { directory, summary, log } =
-        merge::merge(&parts, output.create_directory(&parts[0].summary.suite)?)?;
-    directory.link_as_latest().context("cannot link `latest` to the merged results")?;
-
+    let summary = merge::conclude(&parts);
     let style = style::stdout(args.style);
-    if log.header.kind == Kind::Explore {
-        let report = outcome::save(&log, &summary, &directory)?;
-        output.save(&directory, &|style| text::explore(&report, style))?;
-        print(&text::explore_brief(&report, &style));
-    } else {
-        let names = summary.runs.iter().map(|run| (run.name.as_str(), &run.purpose));
-        let width = text::name_width(names);
+    if parts[0].log.header.kind != Kind::Explore {
+        let width = text::name_width(summary.runs.iter().map(|run| (run.title(), &run.purpose)));
         summary.runs.iter().for_each(|run| print(&text::test_line(run, width, &style)));
-        output.publish_suite(&directory, &summary, false)?;
+    }
+
+    match publish(&parts, &output) {
+        // A full disk must not hide a failure.
+        Err(error) if summary.result == RunResult::Fail => {
+            eprint(&format!("error: {error:#}"));
+            for part in parts.iter().filter(|part| part.summary.result == RunResult::Fail) {
+                let path = page::quoted(&part.directory.path().to_string_lossy());
+                print(&format!("This part failed: splitbrain report {path}\n"));
+            }
+            print(&text::verdict(summary.exit_code, &summary.exit_reason, &style));
+        }
+        published => published?,
     }
     Ok(ExitCode::from_result(summary.result))
+}
+
+/// Writes the merged results, and prints their report.
+fn publish(parts: &[Results], output: &Output) -> anyhow::Result<()> {
+    let Results { directory, summary, log } =
+        merge::merge(parts, output.create_directory(&parts[0].summary.suite)?)?;
+    directory.link_as_latest().context("cannot link `latest` to the merged results")?;
+    if log.header.kind != Kind::Explore {
+        return output.publish_suite(&directory, &summary, false);
+    }
+
+    let report = outcome::save(&log, &summary, &directory)?;
+    output.save(&directory, &|style| text::explore(&report, style))?;
+    print(&text::explore_brief(&report, &style::stdout(output.style)));
+    Ok(())
 }

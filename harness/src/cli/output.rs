@@ -1,10 +1,13 @@
 //! Output handling for commands that produce results: the results directory, progress and reports.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use splitbrain_campaign::results::runs_to_keep;
+use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, Untested, Waiver};
 use splitbrain_reports::export::svg;
@@ -57,8 +60,7 @@ impl Output {
         let started = chrono::Local::now().to_rfc3339_opts(chrono::SecondsFormat::Secs, false);
 
         let directory = match resume {
-            Some(path) => SuiteDirectory::resume(path)
-                .with_context(|| format!("cannot write to {}", path.display()))?,
+            Some(path) => resume_directory(path)?,
             None => self.create_directory(&name)?,
         };
         // Remember the directory, so that we can correct its summary if the process ends up with a
@@ -78,7 +80,7 @@ impl Output {
             scenarios: Vec::new(),
         };
         Ok(Batch {
-            pool,
+            executor: pool,
             targets,
             directory,
             origin,
@@ -106,12 +108,12 @@ impl Output {
             return;
         }
 
-        match abandoned::sweep(&self.out) {
+        match abandoned::sweep(&self.out, &runs_to_keep) {
             Ok(cleaned) => {
                 for path in cleaned {
                     eprint(&format!(
-                        "cleaned up {}, which a killed splitbrain left behind: removed the data of its \
-                         nodes, kept histories, events and logs",
+                        "cleaned up {}, which a killed splitbrain left behind: removed the nodes' data \
+                         from the runs that it cut short, kept histories, events and logs",
                         path.display()
                     ));
                 }
@@ -213,6 +215,16 @@ impl Output {
             directory::write_masked(&suite.run(&run.directory).counterexample(), counterexample)?;
         }
         Ok(())
+    }
+}
+
+fn resume_directory(path: &Path) -> anyhow::Result<SuiteDirectory> {
+    match SuiteDirectory::resume(path) {
+        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Err(usage(Diagnostic::new(
+            format!("{} is still running: another splitbrain is writing to it", path.display()),
+            "wait for that command to end",
+        ))),
+        resumed => resumed.with_context(|| format!("cannot write to {}", path.display())),
     }
 }
 

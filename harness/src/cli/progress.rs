@@ -51,7 +51,7 @@ struct Results {
 impl Progress for Results {
     fn expect_names(&self, names: &[String]) {
         *self.name_width.lock() =
-            text::name_width(names.iter().map(|name| (name.as_str(), &Purpose::Test)));
+            text::name_width(names.iter().map(|name| (name.clone(), &Purpose::Test)));
     }
 
     fn expect_duration(&self, estimate: &str) {
@@ -61,7 +61,7 @@ impl Progress for Results {
     }
 
     fn batch_begins(&self, runs: &[PlannedRun]) {
-        let needed = text::name_width(runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+        let needed = text::name_width(runs.iter().map(|run| (run.name(), &run.purpose)));
         let mut width = self.name_width.lock();
         *width = needed.max(*width);
         self.live.batch_begins(runs);
@@ -180,7 +180,7 @@ impl Progress for Bar {
     fn run_begins(&self, _: usize, _: usize, run: &PlannedRun, target: &TargetRecord) {
         let mut current = self.current.lock();
         *current = CurrentRun {
-            run: run.name.clone(),
+            run: run.name(),
             before: current.before + current.length,
             length: length(run),
             is_test: run.purpose == Purpose::Test,
@@ -303,7 +303,7 @@ impl Progress for Lines {
         *faults = ShownFault::planned_in(run);
         self.sidecars.lock().clone_from(&target.sidecars);
 
-        let PlannedRun { name, purpose, .. } = run;
+        let (name, purpose) = (&run.name(), &run.purpose);
         let workload = run.describe_workloads();
         print_fitted(|| {
             text::progress::run_begins(number, of, name, purpose, target, &workload, &self.style)

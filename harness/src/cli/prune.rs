@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context as _;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::units;
 use splitbrain_results::directory::SuiteDirectory;
@@ -39,6 +40,10 @@ pub(super) struct Args {
 /// removed.
 pub(super) fn main(args: &Args) -> CommandResult {
     let runs = stored::list(&args.out)?;
+    if !args.dry_run {
+        stored::finish_removals(&args.out).context("cannot finish an interrupted `prune`")?;
+    }
+
     let retention = Retention {
         last: args.keep_last,
         days: args.keep_days,
@@ -59,7 +64,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 
         print(&format!("{doing} {}, {}\n", directory.path().display(), units::bytes(run.bytes)));
         if !args.dry_run
-            && let Err(error) = directory.remove()
+            && let Err(error) = run.remove(&args.out)
         {
             eprint(&format!("error: {error:#}"));
             code = ExitCode::Environment;

@@ -139,7 +139,8 @@ fn text_report(
 /// Returns the runs that have a directory but are not in the summary.
 fn unfinished_runs(directory: &SuiteDirectory, summary: &SuiteRecord) -> Vec<String> {
     let entries = std::fs::read_dir(directory.path()).into_iter().flatten().flatten();
-    let runs = entries.filter(|entry| RunDirectory::open(&entry.path()).is_some());
+    let runs = entries
+        .filter(|entry| !entry.path().is_symlink() && RunDirectory::open(&entry.path()).is_some());
     let names = runs.map(|entry| entry.file_name().to_string_lossy().into_owned());
     names.filter(|name| summary.runs.iter().all(|run| run.directory != *name)).collect()
 }

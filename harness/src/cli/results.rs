@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use splitbrain_campaign::findings::{read_detail, unusual_lines};
+use splitbrain_campaign::results;
 use splitbrain_judge as judge;
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, page};
 use splitbrain_reports::text::RunDetail;
@@ -31,7 +32,7 @@ pub(super) fn one_run(summary: &SuiteRecord) -> Result<&RunRecord, Failure> {
 /// Opens a suite directory, or one of its run directories.
 pub(super) fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     let (directory, mut summary) =
-        if SuiteDirectory::open(path).is_some() { summary::open(path)? } else { open_run(path)? };
+        if SuiteDirectory::open(path).is_some() { results::open(path)? } else { open_run(path)? };
     summary.directory = current_path(&directory, &summary);
     Ok((directory, summary))
 }
@@ -44,7 +45,7 @@ fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
         return Err(not_a_suite(path));
     };
 
-    let summary = directory.read_summary()?;
+    let summary = results::read_summary(&directory)?;
     let run = summary.runs.iter().find(|run| directory.run(&run.directory).path() == canonical);
     let name = run.ok_or_else(|| not_a_suite(path))?.name.clone();
     let mut single = judge::conclude_run(summary, &name);

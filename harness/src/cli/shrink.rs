@@ -72,7 +72,7 @@ pub(super) fn shrink(
 
     let plan = &failure.plan;
     let targets = Targets::open(std::slice::from_ref(plan), pool.size())?;
-    let batch = output.batch(pool, targets, format!("{}-shrink", plan.name), plan.seed, resume)?;
+    let batch = output.batch(pool, targets, format!("{}-shrink", plan.id), plan.seed, resume)?;
 
     let mut campaign = Campaign::new(Batch { jobs, ..batch }, log)?;
     let on_progress = |progress: Progress<'_>| print_progress(progress, output);

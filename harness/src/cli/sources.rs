@@ -87,11 +87,11 @@ pub(super) fn plan_one(
     }
 
     let runs = plan::expand(suite, &kinds, seed, None).map_err(Failure::usage)?;
-    if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name == only)) {
+    if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name() == only)) {
         return Ok(run.clone());
     }
 
-    let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+    let names: Vec<String> = runs.iter().map(PlannedRun::name).collect();
     Err(Failure::usage(Diagnostic::new(
         format!("--only: the suite {} has no test \"{}\"", suite.suite, only.unwrap_or_default()),
         format!("expected one of {}", names.join(", ")),

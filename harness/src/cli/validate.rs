@@ -82,10 +82,10 @@ impl ValidationReport {
         let runs = units::counted(planned.len() as u64, "run");
         self.lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
 
-        let mut ruled_out: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut ruled_out: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for run in &planned {
             for check in not_checked(run, kinds) {
-                ruled_out.entry(check).or_default().push(&run.name);
+                ruled_out.entry(check).or_default().push(run.name());
             }
         }
         for (check, tests) in ruled_out {

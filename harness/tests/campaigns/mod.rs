@@ -7,3 +7,4 @@ mod recorded_runs;
 mod replay;
 mod rerun;
 mod standard_suite;
+mod unverified;

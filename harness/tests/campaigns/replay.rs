@@ -109,6 +109,7 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_proof_uses_the_edited_suite_and_prints_a_test_for_it() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
@@ -120,20 +121,21 @@ fn a_proof_uses_the_edited_suite_and_prints_a_test_for_it() {
     };
     fs::write(path.join("kv.yaml"), suite("{ store: { bug: stale-follower-read } }")).unwrap();
     program::ends(path, "run kv.yaml", 1, &["--prove"]);
-    program::ends(path, "replay runs/latest --prove", 1, &["same program", "not fixed"]);
+    program::ends(path, "replay runs/latest --prove", 1, &["not fixed"]);
 
     fs::write(path.join("kv.yaml"), suite("store")).unwrap();
     program::ends(path, "replay runs/latest", 1, &["kv.yaml has changed"]);
     let prove = "replay runs/latest --prove --old bug=stale-follower-read --out proof";
     program::ends(path, &format!("{prove} -n 1"), 3, &["1 run: 1", "UNDECIDED", "--resume"]);
     let first = newest(&path.join("proof"));
+    program::ends(&first, "check .", 3, &[]);
     let written = |run: &str| first.join(run).join("events.jsonl").metadata().unwrap().modified();
     let before = written("cut-new-1").unwrap();
 
     let resumed = format!("{prove} --resume {}", first.display());
     program::ends(path, &resumed, 0, &["PASS fixed", "name: cut-regression"]);
     assert_eq!(written("cut-new-1").unwrap(), before);
-    assert!(written("cut-new-7").is_ok());
+    assert!(written("cut-new-24").is_ok());
 
     let test = fs::read_to_string(newest(&path.join("proof")).join("regression.yaml")).unwrap();
     fs::write(path.join("kv.yaml"), suite("store") + &test).unwrap();

@@ -48,7 +48,7 @@ fn a_failed_test_is_rerun_until_it_has_passed() {
 }
 
 #[test]
-fn a_budget_lists_what_does_not_fit_and_needs_a_fault() {
+fn a_budget_lists_what_does_not_fit_and_always_runs_one_fault() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let kill = "faults: [kill: { node: n1, at: 1s, for: 100ms }]";
@@ -56,35 +56,33 @@ fn a_budget_lists_what_does_not_fit_and_needs_a_fault() {
         format!("name: short, duration: 4s, {kill}"),
         format!("name: long, duration: 10m, {kill}"),
     );
-    write(&directory, Toy::new(), &[&long, &short]);
+    write(&directory, Toy::new(), &[&short, &long]);
 
     ends(path, "run suite.yaml --budget 5m", PASS, &["Not tested:", "long: did not fit"]);
     assert_eq!(runs(path), ["only", "short"]);
-    ends(
-        path,
-        "run suite.yaml --budget 5m --only only --only long",
-        UNDECIDED,
-        &["raise --budget"],
-    );
+
+    ends(path, "run suite.yaml --budget 1s", PASS, &["although the budget is 1 s", "for short"]);
+    assert_eq!(runs(path), ["short"]);
 }
 
 #[test]
 fn a_resumed_suite_runs_only_what_is_missing_from_the_same_suite() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
-    write(&directory, Toy::new(), &[]);
-    ends(path, "run suite.yaml --budget 1s", UNDECIDED, &["only: did not fit"]);
+    let second = ["name: second, duration: 2s"];
+    write(&directory, Toy::new(), &second);
+    ends(path, "run suite.yaml --budget 1s", UNDECIDED, &["second: did not fit", "raise --budget"]);
 
     let resume = "run suite.yaml --resume runs/latest";
-    ends(path, resume, PASS, &["1 test passed"]);
+    ends(path, resume, PASS, &["2 tests passed"]);
     let began = latest(path).runs.remove(0).began;
-    ends(path, resume, PASS, &["1 test passed"]);
+    ends(path, resume, PASS, &["2 tests passed"]);
     assert_eq!(latest(path).runs[0].began, began);
 
     ends(path, &format!("{resume} --seed 1"), USAGE, &["the seed"]);
-    write(&directory, Toy::new().flaw("stale-reads"), &[]);
+    write(&directory, Toy::new().flaw("stale-reads"), &second);
     ends(path, resume, USAGE, &["tested something else"]);
-    write(&directory, Toy::new().instead_of("status: 503", "status: 502"), &[]);
+    write(&directory, Toy::new().instead_of("status: 503", "status: 502"), &second);
     ends(path, resume, USAGE, &["the description of the target differs"]);
     write(&directory, Toy::new(), &["name: other"]);
     ends(path, resume, USAGE, &["the plan differs"]);

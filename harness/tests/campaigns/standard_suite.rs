@@ -64,8 +64,12 @@ fn a_failed_crash_image_stands_for_its_test_and_the_other_images_are_removed() {
     ends(directory.path(), run, FAIL, &["FAIL crash-images", "1 of 2 tests failed"]);
 
     let latest = directory.path().join("runs/latest");
-    assert!(!latest.join("crash-images.search").exists());
-    ends(&latest, "replay crash-images", FAIL, &["n1 crashed", "JSONDecodeError"]);
+    assert!(
+        !latest.join(".recordings").exists()
+            && !latest.join("crash-images.recording-0001").exists()
+    );
+    ends(&latest, "check .", FAIL, &[]);
+    ends(&latest, "replay crash-images", FAIL, &["n1 crashed", "JSONDecodeError", "(FAIL) then"]);
 }
 
 #[test]

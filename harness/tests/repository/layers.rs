@@ -44,7 +44,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "in_use log_cap",
             "edited logs write_behind",
             "claim compressed secret sparse temporary tree",
-            "hash input private relocation space url_password",
+            "draft hash input private relocation space url_password",
         ],
     ),
     (

@@ -57,7 +57,7 @@ fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
                     plan::End::Until { at_most, .. } => *at_most,
                 };
                 let healed = fault.start.earliest().plus(latest).plus(margin);
-                assert!(healed <= run.duration, "{file}: {}: fault {:?}", run.name, fault.id);
+                assert!(healed <= run.duration, "{file}: {}: fault {:?}", run.name(), fault.id);
             }
         }
         count += 1;

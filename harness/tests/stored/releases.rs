@@ -17,7 +17,7 @@ use crate::support::program::{self, ends};
 const USAGE: i32 = 2;
 
 /// The builds whose results open whole.
-const MIGRATED: [&str; 2] = ["3501ad18", "a55084f0"];
+const MIGRATED: [&str; 3] = ["3501ad18", "a55084f0", "c61c4563"];
 
 /// The builds whose summaries are too old to migrate.
 const EARLY: [&str; 3] = ["d45eacf", "2db3b3c6", "7c95cac4"];
@@ -52,9 +52,30 @@ fn every_command_gives_the_exit_code_that_the_release_gave() {
         assert!(expected.lines().count() >= 16);
 
         for (code, command) in expected.lines().map(|line| line.split_once(' ').unwrap()) {
-            ends(results.path(), command, code.parse().unwrap(), &[]);
+            // We are stricter about these; see the next test.
+            if !["check proof", "check budget"].contains(&command) {
+                ends(results.path(), command, code.parse().unwrap(), &[]);
+            }
         }
     }
+}
+
+#[test]
+fn a_short_proof_and_a_test_that_a_budget_cut_no_longer_pass_and_check_says_why() {
+    let results = unpack("c61c4563");
+    ends(
+        results.path(),
+        "check budget",
+        UNDECIDED,
+        &["this release is stricter", "cut a test short"],
+    );
+    ends(results.path(), "report proof", PASS, &["PROOF"]);
+    ends(
+        results.path(),
+        "check proof",
+        UNDECIDED,
+        &["this release is stricter", "too little evidence"],
+    );
 }
 
 #[test]
@@ -81,8 +102,8 @@ fn migrated_results_keep_their_contents() {
 
 #[test]
 fn merged_parts_open_like_new_results_and_never_mix_with_other_builds() {
-    let [older, newer] = MIGRATED.map(unpack);
-    for results in [&older, &newer] {
+    let [older, newer, released] = MIGRATED.map(unpack);
+    for results in [&older, &newer, &released] {
         ends(results.path(), "merge part-1 part-2", PASS, &["2 tests passed"]);
         ends(
             results.path(),
@@ -222,13 +243,15 @@ fn results_from_a_newer_release_are_refused() {
 
 #[test]
 fn the_built_in_store_opens_its_snapshot_and_its_log() {
-    let results = unpack("a55084f0");
-    let arguments = ["node", "--id", "n1", "--data-dir", "data", "--replay-to", "end"];
-    let (code, printed, errors) = program::run(results.path(), &arguments);
-    assert_eq!(code, PASS, "{errors}");
+    for commit in ["a55084f0", "c61c4563"] {
+        let results = unpack(commit);
+        let arguments = ["node", "--id", "n1", "--data-dir", "data", "--replay-to", "end"];
+        let (code, printed, errors) = program::run(results.path(), &arguments);
+        assert_eq!(code, PASS, "{errors}");
 
-    let state: Json = serde_json::from_str(&printed).unwrap();
-    for number in 1..=50 {
-        assert_eq!(state["values"][format!("k{number}")], number.to_string(), "{state}");
+        let state: Json = serde_json::from_str(&printed).unwrap();
+        for number in 1..=50 {
+            assert_eq!(state["values"][format!("k{number}")], number.to_string(), "{state}");
+        }
     }
 }

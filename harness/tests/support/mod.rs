@@ -5,6 +5,7 @@ pub(crate) mod machine;
 
 pub(crate) mod docker;
 pub(crate) mod exit_codes;
+pub(crate) mod flawed;
 pub(crate) mod github_action;
 pub(crate) mod installed;
 pub(crate) mod probes;

@@ -1,77 +1,7 @@
 //! Tests that a pass hides nothing: a known bug covers only itself, and only if the user lists it.
 
-use std::fs;
-
-use indoc::formatdoc;
-use splitbrain_record::{RunRecord, SuiteRecord};
-
 use crate::support::exit_codes::{FAIL, PASS, UNDECIDED, USAGE};
-use crate::support::program::ends;
-
-const KILL: &str = "kill: { node: n1, at: 1s, for: 200ms }";
-const KNOWN_CRASH: &str =
-    "[{ symptoms: no-crash, message: cannot open the index, issue: number-7 }]";
-
-/// A directory with `flawed_store.py`, a target for it, and a suite with one test.
-struct Project(tempfile::TempDir);
-
-impl Project {
-    fn new(flaws: &str, target_keys: &str, fault: &str) -> Project {
-        let project = Project(tempfile::tempdir().unwrap());
-        project.write("store.py", include_str!("../programs/flawed_store.py"));
-        project.write("start.sh", r#"exec python3 "${0%/*}/store.py" "$@" "${0%/*}/flaws""#);
-        project.write("flaws", flaws);
-
-        let target = formatdoc! {r#"
-            name: kv
-            nodes: 1
-            run: sh start.sh {{client}} {{data}}
-            status: {{ GET: /status }}
-            timeouts: {{ settle: 2s, start: 5s }}
-            http:
-              read: {{ GET: "/kv/{{key}}" }}
-              write: {{ PUT: "/kv/{{key}}", body: "{{value}}" }}
-            {target_keys}
-        "#};
-        project.write("kv.yaml", &target);
-
-        let suite = formatdoc! {"
-            suite: mine
-            target: kv.yaml
-            defaults: {{ clients: 3, rate: 100, duration: 60s }}
-            tests:
-            - name: only
-              workload: {{ register: {{ compare-and-sets: 0 }} }}
-              stop: after-faults
-              faults: [{{ {fault} }}]
-        "};
-        project.write("suite.yaml", &suite);
-        project
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        fs::write(self.0.path().join(file), text).unwrap();
-    }
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.0.path().join(file)).unwrap()
-    }
-
-    fn append(&self, file: &str, text: &str) {
-        self.write(file, &format!("{}{text}\n", self.read(file)));
-    }
-
-    #[track_caller]
-    fn ends(&self, line: &str, code: i32, expected: &[&str]) -> String {
-        ends(self.0.path(), line, code, expected)
-    }
-
-    fn latest_run(&self) -> RunRecord {
-        let suite: SuiteRecord =
-            serde_json::from_str(&self.read("runs/latest/summary.json")).unwrap();
-        suite.runs[0].clone()
-    }
-}
+use crate::support::flawed::{KILL, KNOWN_CRASH, Project};
 
 /// Returns the entries for `known` on a screen whose lines have been joined.
 fn entries(screen: &str) -> Vec<String> {
@@ -174,7 +104,7 @@ fn parts_do_not_merge_if_the_store_behind_a_wrapper_has_changed() {
     project.ends("run suite.yaml --part 1/2 --seed 7 --out 1", PASS, &[]);
     project.append("store.py", "# changed");
     project.ends("run suite.yaml --part 2/2 --seed 7 --out 2", PASS, &[]);
-    project.ends("merge 1/latest 2/latest", USAGE, &["the file store.py that kv loaded differs"]);
+    project.ends("merge 1/latest 2/latest", USAGE, &["the file store.py differs"]);
 }
 
 #[test]

@@ -203,10 +203,12 @@ fn record_measurements(run: Facts<'_>) -> RunRecord {
         _ => None,
     });
 
-    let loaded = run.events.iter().find_map(|record| match &record.event {
-        Event::Loaded(files) => Some(files.clone()),
-        _ => None,
-    });
+    let mut loaded = Vec::new();
+    for record in run.events {
+        if let Event::Loaded(files) = &record.event {
+            loaded.extend_from_slice(files);
+        }
+    }
 
     let whole_run = measure::Window { from: Micros(0), to: measure::END };
     let starved = run.starvation().within(if load.length().0 > 0 { load } else { whole_run });
@@ -219,7 +221,7 @@ fn record_measurements(run: Facts<'_>) -> RunRecord {
         load_began: load.from,
         commands: commands::stats(&run),
         consistency: run.history.header.consistency.map(|level| level.to_string()),
-        loaded: loaded.unwrap_or_default(),
+        loaded,
         assertions: assertions::coverage(&run),
         user_checks: run.user_checks,
         recovery: measure::longest_recovery(&run.faults),

@@ -1,13 +1,14 @@
 //! The single function that turns a command's plan and its recorded runs into a result.
 //!
-//! `run`, `check`, `merge` and `explore` differ only in the goals that they list. The
-//! rule is:
+//! The commands differ only in the goals that they list. The rule is:
 //!
-//! 1. Any failed run fails the suite, regardless of what other runs showed.
-//! 2. Each goal needs a run that passed. Its other runs may be undecided.
+//! 1. Any failed run fails the suite, regardless of what other runs or later attempts showed.
+//! 2. Each goal needs a run that passed, and has verified what the goal needs. Only a run's last attempt
+//!    can meet a goal.
 //! 3. A test that a known bug kept from verifying anything needs another test in its place.
 //! 4. Each required assertion must have held in some run.
 //! 5. Anything we couldn't evaluate is unknown, and rules out a pass.
+//! 6. A proof's goal needs the answer *fixed*. Its old build is meant to fail.
 //!
 //! For example, suppose a search has the goal of testing `pause`. If one run with a pause is
 //! undecided and another passes, the goal is met. If a third run fails, the whole search fails.
@@ -16,11 +17,12 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_record::{
-    AssertionCoverage, Expect, Goal, RunOutcome, RunRecord, RunResult, SuitePlan, SuiteRecord,
-    units,
+    AssertionCoverage, Expect, Goal, Rerun, RunId, RunOutcome, RunRecord, RunResult, SuitePlan,
+    SuiteRecord, units,
 };
 
 use crate::exit_code::ExitCode;
+use crate::proof::{self, Answer, Outcome};
 use crate::{verification, wording};
 
 /// The maximum number of tests to name in a reason.
@@ -34,12 +36,16 @@ struct Objection {
 
 /// Fills in a suite's result, exit code and reason from its plan and its runs.
 pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
-    let runs = outcomes(&suite);
+    let mut runs = outcomes(&suite);
 
-    let mut objections = failures(&suite, &runs);
+    let mut objections = unproven_fix(&suite);
+    objections.extend(failures(&suite, &runs));
     for gap in &suite.plan.gaps {
         objections.push(Objection { result: gap.cause.result(), why: gap.why.clone() });
     }
+
+    let last_attempts = last_attempts(&suite);
+    runs.retain(|run| last_attempts[run.name.as_str()] == run.id.attempt);
     objections.extend(unmet_goals(&suite.plan, &runs));
     objections.extend(tests_not_started(&suite));
     objections.extend(unverified_test(&suite));
@@ -50,6 +56,37 @@ pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
     }
 
     decided(suite, &objections)
+}
+
+/// Returns whether a run has proven a failure. Such a run always counts, even if it was cut short, and no
+/// other attempt may take its place.
+pub fn stands(run: &RunRecord, plan: &SuitePlan) -> bool {
+    let Some(goal) = &plan.proof else { return run.result == RunResult::Fail };
+    match proof::outcome(goal, run) {
+        Outcome::Failed => true,
+        // Before its audit, the old build's failure can look like another: a lost write is a stale read.
+        Outcome::FailedDifferently => !proof::is_old(run),
+        Outcome::Undecided | Outcome::MissedFault | Outcome::Clean => false,
+    }
+}
+
+/// Returns the attempts whose place a later one has taken.
+pub fn superseded(suite: &SuiteRecord) -> impl Iterator<Item = &RunOutcome> {
+    let last_attempts = last_attempts(suite);
+    suite.discarded.iter().filter(move |run| run.id.attempt < last_attempts[run.name.as_str()])
+}
+
+/// Returns the number of each run's last attempt, by name.
+fn last_attempts(suite: &SuiteRecord) -> BTreeMap<&str, u32> {
+    let kept = suite.runs.iter().map(|run| (&run.name, &run.id));
+    let all = kept.chain(suite.discarded.iter().map(|run| (&run.name, &run.id)));
+
+    let mut last = BTreeMap::new();
+    for (name, RunId { attempt, .. }) in all {
+        let highest = last.entry(name.as_str()).or_insert(*attempt);
+        *highest = *attempt.max(highest);
+    }
+    last
 }
 
 /// Returns a suite reduced to the run `name`. That run also takes on the suite's required
@@ -98,8 +135,9 @@ fn decided(suite: SuiteRecord, objections: &[Objection]) -> SuiteRecord {
             reasons.push(why);
         }
     }
-    let mut exit_reason =
-        if reasons.is_empty() { code.meaning().to_string() } else { reasons.join("; ") };
+    let is_fixed = suite.plan.proof.is_some() && result == RunResult::Pass;
+    let meaning = if is_fixed { Answer::Fixed.name() } else { code.meaning() };
+    let mut exit_reason = if reasons.is_empty() { meaning.to_string() } else { reasons.join("; ") };
 
     if !suite.plan.over_budget.is_empty() {
         let tests = units::counted(suite.plan.over_budget.len() as u64, "test");
@@ -125,14 +163,29 @@ fn decided(suite: SuiteRecord, objections: &[Objection]) -> SuiteRecord {
 fn failures(suite: &SuiteRecord, runs: &[RunOutcome]) -> Vec<Objection> {
     let mut objections = Vec::new();
     for run in runs.iter().filter(|run| run.result >= RunResult::HarnessBug) {
-        let record = suite.runs.iter().find(|record| record.name == run.name);
+        let record = suite.runs.iter().find(|record| record.id == run.id);
+        let is_in_answer = suite.plan.proof.is_some()
+            && match run.id.replay {
+                Some(Rerun::Old(_)) => true,
+                Some(Rerun::New(_)) => record.is_some(),
+                _ => false,
+            };
         let why = match record {
+            _ if run.result == RunResult::Fail && is_in_answer => continue,
             Some(record) if run.result == RunResult::Fail => describe_failure(record),
             _ => ExitCode::from_result(run.result).meaning(),
         };
         objections.push(Objection { result: run.result, why: why.to_string() });
     }
     objections
+}
+
+/// Returns an objection unless a proof's runs show that the fix works.
+fn unproven_fix(suite: &SuiteRecord) -> Vec<Objection> {
+    let answer = suite.plan.proof.iter().map(|goal| proof::answer(goal, &suite.runs));
+    let objection =
+        |answer: Answer| Objection { result: answer.result(), why: answer.name().into() };
+    answer.filter(|answer| *answer != Answer::Fixed).map(objection).collect()
 }
 
 fn describe_failure(run: &RunRecord) -> &'static str {
@@ -147,7 +200,7 @@ fn describe_failure(run: &RunRecord) -> &'static str {
 
 /// Returns objections for the goals that no run decided.
 fn unmet_goals(plan: &SuitePlan, runs: &[RunOutcome]) -> Vec<Objection> {
-    if plan.goals.is_empty() && !plan.is_part {
+    if plan.goals.is_empty() && plan.proof.is_none() && !plan.is_part {
         let why = "nothing was tested".to_string();
         return vec![Objection { result: RunResult::Undecided, why }];
     }
@@ -156,13 +209,16 @@ fn unmet_goals(plan: &SuitePlan, runs: &[RunOutcome]) -> Vec<Objection> {
     let mut objections = Vec::new();
     for goal in &plan.goals {
         let own = goal.runs.iter().filter_map(|name| by_name.get(name));
-        let best = own.min_by_key(|run| run.result);
+        let is_in_vain = |run: &RunOutcome| {
+            run.result == RunResult::Pass && !goal.needs.without(&run.verified).is_empty()
+        };
+        let best = own.filter(|run| !is_in_vain(run)).min_by_key(|run| run.result);
 
         let result = best.map_or(RunResult::Undecided, |run| run.result);
         let why = match best {
             Some(_) if result == RunResult::Pass || result >= RunResult::HarnessBug => continue,
             Some(_) if goal.is_test() => ExitCode::from_result(result).meaning().to_string(),
-            None if goal.is_test() => continue,
+            None if goal.is_test() && goal.needs.is_empty() => continue,
             // One example is enough for the last line.
             _ if objections.iter().any(|other: &Objection| other.result >= result) => continue,
             Some(run) => format!("{} was not tested, because {}", goal.name, describe_run(run)),

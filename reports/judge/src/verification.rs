@@ -3,18 +3,13 @@
 //! For example, suppose a known crash takes the store down in `torn-writes`, before the final reads. The
 //! suite can still pass if `power-failure` read its data back, but not if only `kill` did.
 
-use std::collections::BTreeSet;
-
-use splitbrain_record::{CheckName, Excuse, FaultKind, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{
+    CheckName, FaultKind, Purpose, RunRecord, RunResult, Store, SuiteRecord, Verified,
+};
 
 /// Returns whether a known bug kept a run from verifying the store's data.
 pub fn is_unverified(run: &RunRecord) -> bool {
-    unverified_checks(run).next().is_some()
-}
-
-fn unverified_checks(run: &RunRecord) -> impl Iterator<Item = &CheckName> {
-    let checks = run.workloads().flat_map(|workload| &workload.checks);
-    checks.filter(|check| check.excuse == Some(Excuse::Unverified)).map(|check| &check.name)
+    run.unverified_checks().next().is_some()
 }
 
 /// Says what no other test has verified in place of an unverified `run`. Returns `None` if nothing is
@@ -29,45 +24,42 @@ pub fn missing_voucher(run: &RunRecord, suite: &SuiteRecord) -> Option<String> {
         other.purpose == Purpose::Test
             && other.result == RunResult::Pass
             && !is_unverified(other)
-            && has_same_guarantee(run, other, suite)
+            && has_same_guarantee(run, other)
     };
     let vouchers: Vec<&RunRecord> = suite.runs.iter().filter(is_voucher).collect();
 
-    // If only the audit's own restart failed, the data was verified under the test's faults.
-    let mut needed = fault_kinds(run, |_| true);
-    if unverified_checks(run).all(|name| *name == CheckName::Durable) {
-        needed.retain(|kind| *kind == FaultKind::PowerFailure);
-    }
-    for voucher in &vouchers {
-        needed = &needed - &fault_kinds(voucher, |fault| fault.took_effect());
-    }
-
-    match needed.first() {
+    let lacking = vouchers.iter().fold(needs(run), |needs, other| needs.without(&other.verified()));
+    match lacking.faults.first() {
         Some(kind) => Some(format!("no other test verified the data under the fault `{kind}`")),
         None => vouchers.is_empty().then(|| "no other test verified the data".to_string()),
     }
 }
 
-/// Returns the kinds of some of a run's faults. A torn write counts as the power failure that it is.
-fn fault_kinds(
-    run: &RunRecord,
-    is_wanted: fn(&&splitbrain_record::FaultRecord) -> bool,
-) -> BTreeSet<FaultKind> {
-    let kinds = run.faults.iter().filter(is_wanted).map(|fault| fault.kind);
-    kinds
-        .map(|kind| if kind == FaultKind::DiskTorn { FaultKind::PowerFailure } else { kind })
-        .collect()
+/// Returns what other tests must verify in place of an unverified run.
+fn needs(run: &RunRecord) -> Verified {
+    // Any power failure makes up for a torn write.
+    let kinds = run.faults.iter().map(|fault| match fault.kind {
+        FaultKind::DiskTorn => FaultKind::PowerFailure,
+        kind => kind,
+    });
+    let mut needs = Verified { faults: kinds.collect(), ..Verified::default() };
+
+    // If only the audit's own restart failed, the data was verified under the test's faults.
+    if run.unverified_checks().all(|name| *name == CheckName::Durable) {
+        needs.faults.retain(|kind| *kind == FaultKind::PowerFailure);
+    }
+    needs
 }
 
-fn has_same_guarantee(run: &RunRecord, other: &RunRecord, suite: &SuiteRecord) -> bool {
+fn has_same_guarantee(run: &RunRecord, other: &RunRecord) -> bool {
     // The standard tests of one guarantee differ in their sizes, and in how often they take snapshots.
-    if suite.is_standard(run) && suite.is_standard(other) {
-        let guarantee =
-            |run: &RunRecord| run.name.rsplit_once('.').map(|(name, _)| name.to_string());
-        return guarantee(run) == guarantee(other);
+    let (ours, theirs) = (&run.id.test, &other.id.test);
+    if ours.is_standard && theirs.is_standard {
+        return ours.guarantee == theirs.guarantee;
     }
 
-    let (target, theirs) = (&run.target, &other.target);
-    (&target.name, &target.settings, &target.binary, &target.inputs, &run.consistency)
-        == (&theirs.name, &theirs.settings, &theirs.binary, &theirs.inputs, &other.consistency)
+    let (ours, theirs) = (&run.target, &other.target);
+    (&ours.name, &ours.settings, &run.consistency)
+        == (&theirs.name, &theirs.settings, &other.consistency)
+        && Store::named_by(ours) == Store::named_by(theirs)
 }

@@ -118,8 +118,8 @@ pub enum Event {
     },
     /// What the nodes used during the load. Only the standard suite's first tests observe this.
     Used(super::Resources),
-    /// The programs, libraries and scripts that the nodes had loaded when the load began.
-    Loaded(super::FileHashes),
+    /// The programs, libraries and scripts that the nodes have loaded. A run may have several such events.
+    Loaded(Vec<super::LoadedFile>),
     /// A node stored the load's writes in a file outside its data directory.
     KeysOutsideData {
         /// The file's path, relative to the run directory if it is inside it.

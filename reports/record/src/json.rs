@@ -5,7 +5,7 @@
 //! line:
 //!
 //! ```text
-//! {"events":6}
+//! {"events":7}
 //! {"us":1520,"event":{"phase":"load"}}
 //! {"us":2104000,"event":{"fault":{"fault":1,"step":"in-force"}}}
 //! ```

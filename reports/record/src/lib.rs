@@ -56,8 +56,10 @@ mod obstacle;
 pub mod page;
 mod resources;
 mod run;
+mod run_id;
 mod scenario;
 mod setup;
+mod store;
 mod suite;
 mod suite_plan;
 mod symptom;
@@ -65,6 +67,7 @@ mod symptom;
 pub mod testing;
 pub mod units;
 mod user_check;
+mod verified;
 mod versions;
 
 pub use assertion::*;
@@ -94,20 +97,23 @@ pub use network::*;
 pub use obstacle::*;
 pub use resources::*;
 pub use run::*;
+pub use run_id::*;
 pub use scenario::*;
 pub use setup::*;
 pub use splitbrain_history::InvalidValue;
+pub use store::*;
 pub use suite::*;
 pub use suite_plan::*;
 pub use symptom::Symptom;
 pub use user_check::*;
+pub use verified::Verified;
 pub use versions::*;
 
 /// The version of `summary.json` that this build writes.
-pub const SCHEMA_VERSION: u32 = 6;
+pub const SCHEMA_VERSION: u32 = 7;
 
 /// The version of `events.jsonl` that this build writes.
-pub const EVENTS_VERSION: u32 = 6;
+pub const EVENTS_VERSION: u32 = 7;
 
 /// The version of `campaign.jsonl` that this build writes.
-pub const CAMPAIGN_VERSION: u32 = 10;
+pub const CAMPAIGN_VERSION: u32 = 11;

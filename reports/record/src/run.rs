@@ -16,16 +16,18 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
     AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, Expect, FaultClass,
-    FaultRecord, FileHashes, Finding, Incident, Interval, Leaders, Purpose, RequiredEvidence,
-    Resources, RunSetup, Symptom, TargetRecord, UserCheckRecord,
+    FaultRecord, Finding, Incident, Interval, Leaders, LoadedFile, Purpose, RequiredEvidence,
+    Resources, RunId, RunRole, RunSetup, Symptom, TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunRecord {
-    /// The run's name, unique within its suite.
+    /// The run's name, which is derived from `id`.
     pub name: String,
+    /// The run's identity.
+    pub id: RunId,
     /// The run's purpose within its suite.
     pub purpose: Purpose,
     /// The local time when the run started, in RFC 3339 with milliseconds.
@@ -87,9 +89,9 @@ pub struct RunRecord {
     /// What went wrong, including whatever is excused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
-    /// The programs, libraries and scripts that the nodes had loaded when the load began.
-    #[serde(default, skip_serializing_if = "FileHashes::is_empty")]
-    pub loaded: FileHashes,
+    /// The programs, libraries and scripts that the nodes loaded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub loaded: Vec<LoadedFile>,
     /// Each known bug's `issue`, and whether the bug appeared.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_bugs: BTreeMap<String, bool>,
@@ -159,7 +161,8 @@ impl RunRecord {
     /// Returns an undecided record with no checks or measurements.
     pub fn new(setup: &RunSetup) -> RunRecord {
         RunRecord {
-            name: setup.name.clone(),
+            name: setup.id.to_string(),
+            id: setup.id.clone(),
             purpose: setup.purpose.clone(),
             began: setup.began.clone(),
             target: setup.target.clone(),
@@ -178,7 +181,7 @@ impl RunRecord {
             evidence: setup.evidence,
             consistency: None,
             findings: Vec::new(),
-            loaded: FileHashes::new(),
+            loaded: Vec::new(),
             verdict: Verdict::Unknown,
             result: RunResult::Undecided,
             why: String::new(),
@@ -207,9 +210,17 @@ impl RunRecord {
             recheck: None,
             regions: None,
             live_check: LiveCheckRecord::default(),
-            directory: setup.name.clone(),
+            directory: setup.id.to_string(),
             subdirectory: None,
             alongside: Vec::new(),
+        }
+    }
+
+    /// Returns the name for the run's line in a list of tests. One run stands for many crash images.
+    pub fn title(&self) -> String {
+        match self.crash_images {
+            Some(_) => self.id.with_role(RunRole::Test).to_string(),
+            None => self.name.clone(),
         }
     }
 

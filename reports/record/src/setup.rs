@@ -13,14 +13,14 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_workloads::WorkloadSpec;
 
-use super::{CheckName, Day, FaultKind, Gate, Invariant, KnownBug, Symptom};
+use super::{CheckName, Day, FaultKind, Gate, Invariant, KnownBug, RunId, Symptom};
 
 /// A run's setup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunSetup {
-    /// The run's name, unique within its suite.
-    pub name: String,
+    /// The run's identity.
+    pub id: RunId,
     /// The run's purpose within its suite.
     pub purpose: Purpose,
     /// The local time when the run started, in RFC 3339 with milliseconds.
@@ -281,8 +281,10 @@ pub struct TargetRecord {
     pub version: String,
     /// The store binary's SHA-256, in hexadecimal.
     pub binary: String,
-    /// The other files that the target's commands name, such as an interpreted store's script and
-    /// its modules.
+    /// A hash of the settings, and of how the target starts and calls the store. It leaves out the
+    /// programs' paths, and whatever only matters to the judge.
+    pub fingerprint: Option<String>,
+    /// The other files that the target's commands name, such as an interpreted store's script.
     #[serde(default, skip_serializing_if = "FileHashes::is_empty")]
     pub inputs: FileHashes,
     /// What carried the traffic between nodes, or `None` if it didn't go through the harness.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
 
-use super::{DatabaseRecord, RunOutcome, RunRecord, RunResult, Scenario, SuitePlan};
+use super::{Cause, DatabaseRecord, RunOutcome, RunRecord, RunResult, Scenario, SuitePlan};
 
 /// A suite's results.
 #[skip_serializing_none]
@@ -36,16 +36,12 @@ pub struct SuiteRecord {
     pub plan: SuitePlan,
     /// The runs, in plan order.
     pub runs: Vec<RunRecord>,
-    /// The runs whose files a search discarded.
+    /// The other logged runs: those whose files were discarded, and those that another attempt replaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub discarded: Vec<RunOutcome>,
-    /// The first attempts at the runs that we repeated on their own, because the machine was
-    /// overloaded.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub repeated: Vec<RunOutcome>,
     /// Which part of the suite these runs make up, if it is split between machines.
     pub part: Option<PartRecord>,
-    /// The N in `run --repeat N`, if given. Every test name then ends with `-NUMBER`.
+    /// The N in `run --repeat N`, if given.
     pub repeat: Option<u32>,
     /// Whether the runs test the user's own settings (`run SUITE --set`). If so, the report starts
     /// with what those settings can lose, and each control repeats a failed run with different
@@ -75,15 +71,9 @@ impl SuiteRecord {
         self.part.is_some() && self.plan.goals.is_empty() && self.plan.gaps.is_empty()
     }
 
-    /// Returns whether a run belongs to the standard suite.
-    pub fn is_standard(&self, run: &RunRecord) -> bool {
-        let name = match run.name.rsplit_once('-') {
-            Some((test, _)) if self.repeat.is_some() => test,
-            _ => &run.name,
-        };
-        // A test that only measures is not repeated, and has no number.
-        let mut tests = self.plan.standard.iter().flat_map(|scope| &scope.tests);
-        tests.any(|test| test == name || *test == run.name)
+    /// Returns whether the command has not finished, or never did.
+    pub fn is_unfinished(&self) -> bool {
+        self.plan.gaps.iter().any(|gap| gap.cause == Cause::Interrupted)
     }
 
     /// Returns the planned tests that have no run, by name.

@@ -18,6 +18,8 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     writeln!(to, "{}", annotation(level(suite.result), verdict, &text))?;
 
     let mut runs: Vec<_> = suite.runs.iter().filter(|run| run.result != RunResult::Pass).collect();
+    // A proof's old build is meant to fail.
+    runs.retain(|run| suite.plan.proof.is_none() || !splitbrain_judge::proof::is_old(run));
     runs.sort_by_key(|run| Reverse(run.result));
     for run in runs {
         let RunRecord { name, why, .. } = run;

@@ -2,7 +2,7 @@
 //!
 //! A failed run is a `failure`. An undecided or aborted run is an `error`, because CI systems show
 //! skipped tests as green. It is only `skipped` if the suite passed all the same, as a search does
-//! if other runs met its goals. A test that exceeded the budget is `skipped` too.
+//! if other runs met its goals. A test that exceeded the budget is `skipped` too. A proof is one test.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -26,13 +26,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
         ("exit-code", &suite.exit_code.to_string()),
     ]);
 
-    tests.add_test_cases(suite.runs.iter().map(|run| test_case(suite, run)));
-    tests.add_test_cases(suite.plan.over_budget.iter().map(|test| skipped_case(suite, test)));
-    // Without this case, a suite that lacks runs or a required assertion would look green.
-    let all_passed = suite.runs.iter().all(|run| run.result == RunResult::Pass);
-    if !suite.not_started().is_empty() || (suite.exit_code != 0 && all_passed) {
-        tests.add_test_case(missing_runs_case(suite));
-    }
+    tests.add_test_cases(test_cases(suite));
 
     let mut report = Report::new(&suite.suite);
     report.set_time(Duration::from_micros(suite.took.0)).add_test_suite(tests);
@@ -42,12 +36,34 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     to.write_all(xml.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}").as_bytes())
 }
 
-/// Returns an error test case that stands in for the runs that never happened.
-fn missing_runs_case(suite: &SuiteRecord) -> TestCase {
-    let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-    status.set_type("missing").set_message(&suite.exit_reason);
+fn test_cases(suite: &SuiteRecord) -> Vec<TestCase> {
+    if suite.plan.proof.is_some() {
+        return vec![verdict_case(suite, "the fix", "proof")];
+    }
 
-    let mut case = TestCase::new("all runs", status);
+    let mut cases: Vec<TestCase> = suite.runs.iter().map(|run| test_case(suite, run)).collect();
+    cases.extend(suite.plan.over_budget.iter().map(|test| skipped_case(suite, test)));
+
+    // Without this case, a suite that lacks runs or a required assertion would look green.
+    let all_passed = suite.runs.iter().all(|run| run.result == RunResult::Pass);
+    if !suite.not_started().is_empty() || (suite.exit_code != 0 && all_passed) {
+        cases.push(verdict_case(suite, "all runs", "missing"));
+    }
+    cases
+}
+
+/// Returns a test case for the part of the verdict that no single run shows.
+fn verdict_case(suite: &SuiteRecord, name: &str, problem: &str) -> TestCase {
+    let mut status = match suite.result {
+        _ if words::passed(suite) && suite.not_started().is_empty() => TestCaseStatus::success(),
+        RunResult::Fail if suite.plan.proof.is_some() => {
+            TestCaseStatus::non_success(NonSuccessKind::Failure)
+        }
+        _ => TestCaseStatus::non_success(NonSuccessKind::Error),
+    };
+    status.set_type(problem).set_message(&suite.exit_reason);
+
+    let mut case = TestCase::new(name, status);
     case.set_classname(&suite.suite);
     case
 }
@@ -62,7 +78,7 @@ fn skipped_case(suite: &SuiteRecord, test: &Untested) -> TestCase {
 }
 
 fn test_case(suite: &SuiteRecord, run: &RunRecord) -> TestCase {
-    let mut case = TestCase::new(&run.name, case_status(suite, run));
+    let mut case = TestCase::new(run.title(), case_status(suite, run));
     case.set_classname(format!("{}.{}", suite.suite, words::purpose(&run.purpose)));
     case.set_time(Duration::from_micros(run.load.0));
 

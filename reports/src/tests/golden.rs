@@ -63,7 +63,7 @@ fn compare(name: &str, text: &str) {
 /// Renders what `run` prints on a terminal with this many columns.
 pub(super) fn on_screen((suite, details): &Sample, columns: usize, style: &Style) -> String {
     let detail = |run: &RunRecord| details.get(&run.name).cloned();
-    let width = text::name_width(suite.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+    let width = text::name_width(suite.runs.iter().map(|run| (run.title(), &run.purpose)));
     text::with_width(Some(columns), || {
         let tests = suite.runs.iter().filter(|_| suite.database.is_none());
         tests.map(|run| text::test_line(run, width, style)).collect::<String>()

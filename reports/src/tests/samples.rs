@@ -246,6 +246,7 @@ fn run(
     let levels = failed.then(|| summary::summarize_judgements(&history, &judgements)).flatten();
 
     let record = RunRecord {
+        id: record::RunId::own(spec.name),
         crash_images: None,
         resources: None,
         duration: Micros(10_000_000),
@@ -311,6 +312,7 @@ fn target(profile: &str) -> TargetRecord {
         version: "0.1.0".into(),
         binary: "9f2c".repeat(16),
         inputs: Default::default(),
+        fingerprint: None,
         network: Some(splitbrain_record::NetworkPath::Switch),
     }
 }
@@ -455,7 +457,6 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         plan: record::SuitePlan::for_tests(runs.iter().map(|run| &run.name)),
         runs,
         discarded: Vec::new(),
-        repeated: Vec::new(),
         part: None,
         repeat: None,
         has_answer: false,

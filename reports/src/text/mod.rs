@@ -41,7 +41,7 @@ pub use screens::history_report::{HistoryReport, history_report};
 pub use screens::key::key_report;
 pub use screens::model_report::{ModelReport, model_report};
 pub use screens::progress;
-pub use screens::proof::{Answer, ProofReport, ProofRun, ReplayOutcome, proof, proof_step};
+pub use screens::proof::{ProofReport, proof, proof_step};
 pub use screens::replay::{Replay, ReplayedFault, replay};
 pub use screens::result::{brief, digest, suite, unfinished};
 pub use screens::run::{checked_run, counterexample};
@@ -50,7 +50,7 @@ pub use sections::outcomes::{deferred_line, name_width, test_line};
 pub use sections::standard::machine_warning;
 pub(crate) use sections::timeline::window as load_and_heal;
 pub use sections::unfinished::UnfinishedSuite;
-pub use sections::verdict::{first_attempt, verdict};
+pub use sections::verdict::verdict;
 pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};
 
 /// A run's history and events, which the timeline and the counterexample need.

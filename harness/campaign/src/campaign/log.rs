@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{
-    CAMPAIGN_VERSION, Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan, json,
+    CAMPAIGN_VERSION, Cause, Diagnostic, RunOutcome, RunRecord, RunResult, RunRole, SuitePlan, json,
 };
 use splitbrain_reports::text::Offer;
 use splitbrain_results::directory::{SuiteDirectory, write_masked};
-use splitbrain_results::hash::hash;
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_results::secret;
 use splitbrain_runner::batch::selection::Part;
+use splitbrain_runner::inputs::cached_hash;
 use splitbrain_targets::OWN_PROGRAM;
 
 use super::identity::Identity;
@@ -102,8 +102,8 @@ impl Header {
         let Part { number, of } = part.unwrap_or(Part { number: 1, of: 1 });
         self.identity.add("number of parts", of);
         if of > 1 {
-            let build =
-                hash(OWN_PROGRAM.as_ref()).context("cannot read the splitbrain executable")?;
+            let build = cached_hash(OWN_PROGRAM.as_ref())
+                .context("cannot read the splitbrain executable")?;
             self.identity.add("build of Splitbrain", build);
         }
         Ok(Header { part: (number as u64, of as u64), ..self })
@@ -113,12 +113,17 @@ impl Header {
     /// because its passes would say nothing about the new ones.
     pub(super) fn add_programs(&mut self, programs: Identity) -> anyhow::Result<()> {
         if let Some(difference) = self.identity.difference(&programs) {
-            let message = format!("the earlier session tested something else: {difference}");
-            return Err(usage(Diagnostic::new(message, "start again, without --resume")));
+            return Err(other_store(&difference));
         }
         self.identity.extend(programs);
         Ok(())
     }
+}
+
+/// Returns the error for a campaign that is resumed on another store.
+pub(super) fn other_store(difference: &str) -> anyhow::Error {
+    let message = format!("the earlier session tested something else: {difference}");
+    usage(Diagnostic::new(message, "start again, without --resume"))
 }
 
 /// The parsed campaign log.
@@ -174,7 +179,7 @@ impl Log {
         Ok(Log { header, trials })
     }
 
-    /// Replaces the file in `directory`.
+    /// Replaces the file in `directory`, in order to update its header.
     pub(crate) fn write(&self, directory: &Path) -> anyhow::Result<()> {
         let mut text = serde_json::to_string(&self.header)? + "\n";
         for trial in &self.trials {
@@ -202,6 +207,22 @@ impl Log {
     /// Returns the runs on crash images.
     pub(crate) fn images(&self) -> impl DoubleEndedIterator<Item = (&Trial, &TestedImage)> + Clone {
         self.trials.iter().filter_map(|trial| Some((trial, trial.cut.as_ref()?)))
+    }
+
+    /// Returns the next of a sequence of numbers, which `number` finds in a run's role. If a search is split
+    /// across n machines, machine i takes the numbers i, i + n, i + 2n and so on.
+    pub(crate) fn next_number(&self, number: fn(RunRole) -> Option<u64>) -> u64 {
+        let (first, step) = self.header.part;
+        let last = self.trials.iter().filter_map(|trial| number(trial.id.role)).max();
+        last.map_or(first, |last| last + step)
+    }
+
+    /// Returns the attempts at the run with this name.
+    pub(crate) fn attempts<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl DoubleEndedIterator<Item = &'a Trial> {
+        self.trials.iter().filter(move |trial| trial.name == name)
     }
 
     /// Returns all runs that used the given plan.
@@ -236,7 +257,7 @@ impl Log {
 
     /// Returns the outcomes for the runs that are not in `kept`.
     pub(crate) fn discarded(&self, kept: &[RunRecord]) -> Vec<RunOutcome> {
-        let is_kept = |trial: &Trial| kept.iter().any(|record| record.name == trial.name);
+        let is_kept = |trial: &Trial| kept.iter().any(|record| trial.has_record(record));
         self.trials.iter().filter(|trial| !is_kept(trial)).map(Trial::to_outcome).collect()
     }
 
@@ -248,7 +269,7 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_record::RunResult;
+    use splitbrain_record::{RunId, RunResult};
 
     use super::*;
 
@@ -276,7 +297,7 @@ mod tests {
         let mut log = Log::open(header("one", 7), None).unwrap();
         log.write(path).unwrap();
         for name in ["a", "b"] {
-            log.append(path, Trial::new(name.into(), RunResult::Pass, String::new())).unwrap();
+            log.append(path, Trial::new(RunId::own(name), RunResult::Pass, String::new())).unwrap();
         }
 
         assert_eq!(Log::open(header("one", 8), Some(path)).unwrap(), log);

@@ -4,20 +4,21 @@
 //! judge them together. For example, merging parts `1/3` and `3/3` can't pass even if all their runs
 //! did, because part `2/3` is missing.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
 use splitbrain_record::{
-    Diagnostic, FileHashes, Goal, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord,
-    TargetRecord,
+    Diagnostic, Goal, Purpose, RunOutcome, RunRecord, RunResult, SuitePlan, SuiteRecord,
+    changed_store,
 };
 use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::in_use;
 use splitbrain_results::nofollow::stays_below;
 use splitbrain_results::sparse::{Links, copy};
-use splitbrain_results::{in_use, summary};
 
 use super::log::{Kind, Log};
+use crate::results;
 
 /// The results from a whole campaign, or from one part.
 #[derive(Clone)]
@@ -34,7 +35,7 @@ pub struct Results {
 pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
     let mut parts: Vec<Results> = Vec::new();
     for path in paths {
-        let (directory, summary) = summary::open(path)?;
+        let (directory, summary) = results::open(path)?;
         let part = Results { log: Log::read(directory.path())?, directory, summary };
 
         part.check_complete().map_err(usage)?;
@@ -87,7 +88,8 @@ fn check_compatible(first: &Results, second: &Results) -> Result<(), Diagnostic>
         format!("{} and {}", first.directory.path().display(), second.directory.path().display());
 
     let difference = first.log.header.identity.difference(&second.log.header.identity);
-    if let Some(difference) = difference.or_else(|| different_program(first, second)) {
+    let other_store = || changed_store(&first.summary.runs, &second.summary.runs);
+    if let Some(difference) = difference.or_else(other_store) {
         return Err(Diagnostic::new(
             format!("{both} did not test the same thing: {difference}"),
             "run all parts with the same scripts, programs, suite and options",
@@ -104,46 +106,28 @@ fn check_compatible(first: &Results, second: &Results) -> Result<(), Diagnostic>
     Ok(())
 }
 
-/// Describes a difference between the files that one target's processes loaded in two parts.
-fn different_program(first: &Results, second: &Results) -> Option<String> {
-    let loaded = |part: &Results, target: &TargetRecord| -> FileHashes {
-        let is_same = |run: &&RunRecord| {
-            (&run.target.name, &run.target.settings) == (&target.name, &target.settings)
-        };
-        part.summary.runs.iter().filter(is_same).flat_map(|run| run.loaded.clone()).collect()
-    };
-
-    first.summary.runs.iter().find_map(|run| {
-        let (ours, theirs) = (loaded(first, &run.target), loaded(second, &run.target));
-        // One part's tests may make the store load more than the other's.
-        let (name, _) = ours.difference(&theirs).next().filter(|_| !theirs.is_subset(&ours))?;
-        Some(format!("the file {name} that {} loaded differs", run.target.name))
-    })
-}
-
 /// Copies all parts' kept runs to `directory`, and writes the merged log and summary there. `parts`
 /// must not be empty.
 pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Results> {
-    let mut runs = Vec::new();
     for (part, run) in worst_runs(parts) {
+        let attempts = judge::superseded(&part.summary).filter(|earlier| earlier.name == run.name);
+        let attempts = attempts.map(|earlier| earlier.id.superseded_directory());
+
         // A passing run's directory may have been left out to save space.
-        let source = part.directory.run(&run.directory);
-        if source.path().exists() {
-            copy(source.path(), directory.run(&run.directory).path(), Links::Skip)?;
+        for name in
+            attempts.chain([run.directory.clone()]).filter(|name| stays_below(name.as_ref()))
+        {
+            let source = part.directory.run(&name);
+            if source.path().exists() {
+                copy(source.path(), directory.run(&name).path(), Links::Skip)?;
+            }
         }
-        let first_attempt = splitbrain_reports::text::first_attempt(&run.directory);
-        if part.directory.run(&first_attempt).path().is_dir() {
-            copy(
-                part.directory.run(&first_attempt).path(),
-                directory.run(&first_attempt).path(),
-                Links::Skip,
-            )?;
-        }
-        runs.push(run.clone());
+        directory.link_title(run);
     }
 
     let log = merge_logs(parts);
-    let summary = merge_summaries(parts, runs, &log, directory.path());
+    let summary =
+        SuiteRecord { directory: directory.path().display().to_string(), ..conclude(parts) };
     log.write(directory.path())?;
     directory.write_summary(&summary)?;
     Ok(Results { directory, summary, log })
@@ -191,31 +175,36 @@ fn merge_logs(parts: &[Results]) -> Log {
     Log { header, trials }
 }
 
-/// Returns the whole campaign's summary. It never passes if a part or a run is missing.
-fn merge_summaries(
-    parts: &[Results],
-    runs: Vec<RunRecord>,
-    log: &Log,
-    directory: &Path,
-) -> SuiteRecord {
+/// Returns the whole campaign's summary, without writing anything. It never passes if a part or a run is
+/// missing.
+pub fn conclude(parts: &[Results]) -> SuiteRecord {
     let (_, of) = parts[0].log.header.part;
     let plans = parts.iter().map(|part| (part.log.header.part.0, &part.summary.plan));
     let mut plan = SuitePlan::join(plans, of);
     if plan.is_part {
         // Name the tests that the missing parts had.
-        log.header.tests.iter().for_each(|name| plan.add_goal(Goal::test(name)));
+        parts[0].log.header.tests.iter().for_each(|name| plan.add_goal(Goal::test(name)));
+    }
+
+    // If several parts have a test, only the attempts in the part whose run counts can meet its goal.
+    let runs = worst_runs(parts);
+    let mut discarded = Vec::new();
+    for part in parts {
+        let is_elsewhere = |run: &RunOutcome| {
+            runs.iter().any(|(chosen, kept)| kept.name == run.name && !std::ptr::eq(*chosen, part))
+        };
+        let counts = |run: &&RunOutcome| run.result == RunResult::Fail || !is_elsewhere(run);
+        discarded.extend(part.summary.discarded.iter().filter(counts).cloned());
     }
 
     judge::conclude(SuiteRecord {
         // The parts are meant to run in parallel, so the longest one counts.
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
         command: without_part_option(&parts[0].summary.command),
-        directory: directory.display().to_string(),
         part: None,
         plan,
-        discarded: log.discarded(&runs),
-        runs,
-        repeated: parts.iter().flat_map(|part| part.summary.repeated.clone()).collect(),
+        discarded,
+        runs: runs.into_iter().map(|(_, run)| run.clone()).collect(),
         ..parts[0].summary.clone()
     })
 }
@@ -237,13 +226,14 @@ fn without_part_option(command: &str) -> String {
 #[cfg(test)]
 mod tests {
     use splitbrain_history::seed::Seed;
-    use splitbrain_record::PartRecord;
+    use splitbrain_record::{PartRecord, RunId};
+    use splitbrain_results::summary;
 
     use super::*;
     use crate::campaign::log::Header;
 
     const SETUP: &str = r#"{
-        "name": "", "purpose": "test", "began": "2027-01-01T10:00:00Z", "day": "2027-01-01",
+        "id": { "test": { "name": "" }, "role": "test", "attempt": 1 }, "purpose": "test", "began": "2027-01-01T10:00:00Z", "day": "2027-01-01",
         "target": { "name": "kv", "nodes": 1, "settings": {}, "version": "", "binary": "" },
         "spares": 0, "is_external": false, "reads_locally": true, "guarantees_progress": false,
         "workload": { "set": {} }, "clients": 3, "rate": 80, "duration": 1, "timeout": 1, "settle_bound": 1,
@@ -255,6 +245,7 @@ mod tests {
         let names = ["baseline", if number == 1 { "b" } else { "a" }].map(String::from);
         let run = |name: &String| RunRecord {
             name: name.clone(),
+            id: RunId::own(name),
             directory: name.clone(),
             result: RunResult::Pass,
             ..RunRecord::new(&serde_json::from_str(SETUP).unwrap())

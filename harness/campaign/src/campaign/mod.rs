@@ -6,23 +6,29 @@
 //!
 //! For example, with room for two clusters, we ask the strategy for two plans and start both. When
 //! one run ends, the strategy assesses it, we append it to the log, and we ask for another plan.
-//! With a 20-minute budget, no run starts after 20 minutes, and any run still going at 21 minutes
+//! In a search of 20 minutes, no run starts after 20 minutes, and any run still going at 21 minutes
 //! is cut short.
+//!
+//! The log only grows. A strategy can ask for another attempt at a run, but not if that run has
+//! proven a failure.
 
 pub(crate) mod identity;
 pub mod log;
 pub mod merge;
 pub mod request;
+mod resume;
 pub mod trial;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
+use splitbrain_judge as judge;
 use splitbrain_record::{
-    Cause, Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult, SuitePlan, SuiteRecord,
+    Event, EventRecord, FaultRecord, Phase, Rerun, RunId, RunRecord, RunResult, SuitePlan,
+    SuiteRecord,
 };
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_runner::batch::Batch;
@@ -51,33 +57,21 @@ pub(crate) trait Strategy {
     /// there are none.
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal>;
 
-    /// Lets the strategy follow a job that is about to start, or give it another name and directory.
+    /// Lets the strategy follow a job that is about to start.
     fn starting(&mut self, _job: &mut Job) {}
-
-    /// Takes a finished run that is only one step of a test, such as a crash image in a suite.
-    /// Returns any other run, which we then log.
-    fn absorb(&mut self, run: FinishedRun) -> anyhow::Result<Option<FinishedRun>> {
-        Ok(Some(run))
-    }
 
     /// Fills in a finished run's trial before we log it, and decides whether to keep the run's
     /// files.
-    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files;
+    fn assess(&mut self, campaign: &Campaign<'_>, run: &mut FinishedRun) -> Files;
 
-    /// Returns whether to log runs that were cut short by the budget or a signal. If not, we forget
-    /// them, and a resumed campaign proposes them again.
+    /// Returns whether to log runs that were cut short by the budget or a signal. If not, we only
+    /// log those that prove a failure, and a resumed campaign proposes the others again.
     fn logs_unfinished_runs(&self, _batch: &Batch<'_>) -> bool {
         false
     }
 
-    /// Returns whether a repetition takes the place of its plan's earlier run. If not, it gets a
-    /// new name.
-    fn replaces_runs(&self) -> bool {
-        false
-    }
-
     /// Reacts to the trial that was just logged.
-    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next>;
+    fn observe(&mut self, campaign: &mut Campaign<'_>, trial: &Trial) -> anyhow::Result<Next>;
 }
 
 /// What to do with a run's directory.
@@ -91,14 +85,14 @@ pub(crate) enum Files {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     Continue,
-    /// Stop now, and discard the runs in progress.
+    /// Stop now. A run in progress only counts if it has proven a failure.
     Stop,
 }
 
 /// A run that a strategy asks for.
 #[derive(Clone, Debug)]
 pub(crate) struct Proposal {
-    /// The plan to run. Reusing a plan name makes this run a repetition of that plan.
+    /// The plan to run. If the log has a run with its name, this is another attempt.
     pub plan: PlannedRun,
     /// The choices that led to the plan, by name.
     pub parts: Vec<String>,
@@ -106,9 +100,9 @@ pub(crate) struct Proposal {
 
 /// A run in progress.
 struct StartedRun {
-    /// The run's directory name. For a repetition, this differs from the plan name.
     name: String,
-    directory: PathBuf,
+    /// The name of the first run with this plan.
+    plan: String,
     proposal: Proposal,
 }
 
@@ -135,13 +129,24 @@ impl FinishedRun {
     }
 }
 
+/// Why the runs in progress are ending early.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// The budget has run out, or a signal has arrived.
+    CutShort,
+    /// The strategy has its answer.
+    Cancelled,
+}
+
 /// A campaign in progress.
 pub struct Campaign<'a> {
     /// The directory and the targets.
     pub batch: Batch<'a>,
     pub(crate) log: Log,
-    /// The records for the runs whose files we kept.
+    /// The records for the runs whose files we kept, apart from attempts that were set aside.
     pub records: Vec<RunRecord>,
+    /// What the command must show so far.
+    pub(crate) goals: SuitePlan,
     /// The directory that contains the run directories.
     pub(crate) runs: SuiteDirectory,
     running: Vec<StartedRun>,
@@ -157,13 +162,13 @@ impl<'a> Campaign<'a> {
         let directory = batch.directory.clone();
         log.header.add_programs(Identity::from_targets(&batch.targets))?;
         log.header.command.get_or_insert_with(|| batch.origin.command.clone());
+        let records = resume::take_over(&directory, &mut log)?;
         log.write(directory.path())?;
 
-        let has_summary = directory.summary().exists();
-        let records = if has_summary { directory.read_summary()?.runs } else { Vec::new() };
         Ok(Campaign {
             batch,
             records,
+            goals: SuitePlan::default(),
             runs: directory,
             running: Vec::new(),
             earlier_seconds: log.seconds(),
@@ -173,43 +178,50 @@ impl<'a> Campaign<'a> {
     }
 
     /// Runs the strategy's plans until it has no more, or until the command has been running for
-    /// `budget`. The command's first run may take as long as it needs.
+    /// `limit`. The command's first run may take as long as it needs.
     pub(crate) fn run(
         &mut self,
         strategy: &mut dyn Strategy,
-        budget: Duration,
+        limit: Duration,
     ) -> anyhow::Result<()> {
-        let mut queue = self.batch.pool.queue(self.batch.jobs);
+        let mut queue = self.batch.executor.queue(self.batch.jobs);
+        let mut next = Next::Continue;
         loop {
             strategy.advance(self)?;
-            while self.may_start(budget)
-                && let Some(worker) = queue.worker()
+            while next == Next::Continue
+                && self.may_start(limit)
+                && queue.has_room()
                 && let Some(proposal) = strategy.propose(self)
             {
-                queue.start(self.job(proposal, strategy), worker);
+                let mut job = self.job(proposal)?;
+                strategy.starting(&mut job);
+                queue.start(job);
             }
             if self.running.is_empty() {
                 return Ok(());
             }
 
-            // No run starts once the budget is spent. Runs in progress get some overtime and are
-            // then cut short, unless no run has finished yet.
-            let deadline = budget.saturating_add(budget / OVERTIME_DIVISOR);
-            if self.has_results() && self.elapsed() >= deadline {
+            // No run starts once the time is up. Runs in progress get some overtime and are then cut
+            // short, unless no run has finished yet.
+            let deadline = limit.saturating_add(limit / OVERTIME_DIVISOR);
+            if next == Next::Stop || (self.has_results() && self.elapsed() >= deadline) {
                 queue.stop();
             }
 
             let Some(job) = queue.wait(TICK)? else { continue };
-            if self.finish(job, queue.is_stopped(), strategy)? == Next::Stop {
-                self.running.clear();
-                return queue.cancel();
+            let ending = match next {
+                Next::Stop => Some(Ending::Cancelled),
+                Next::Continue => queue.is_stopped().then_some(Ending::CutShort),
+            };
+            if self.finish(job, ending, strategy)? == Next::Stop {
+                next = Next::Stop;
             }
         }
     }
 
     /// Returns the time since the command started.
     pub(crate) fn elapsed(&self) -> Duration {
-        self.batch.began.elapsed()
+        self.batch.elapsed()
     }
 
     /// Returns the campaign's total duration, including earlier sessions.
@@ -217,25 +229,45 @@ impl<'a> Campaign<'a> {
         self.earlier_seconds + self.elapsed().as_secs_f64()
     }
 
-    /// Returns how long the latest run took besides its load, to start its cluster and to audit it.
+    /// Returns how long the latest test took besides its load, to start its cluster and to audit it.
     pub(crate) fn overhead(&self) -> Option<Duration> {
-        let trial = self.log.trials.iter().rfind(|trial| trial.audit > Micros(0))?;
-        let run = self.records.iter().find(|run| run.name == trial.name)?;
-        Some(Duration::from_micros(trial.took.saturating_sub(run.load).0))
+        let is_complete = |trial: &&Trial| trial.audit > Micros(0) && !trial.id.is_for_images();
+        let mut trials = self.log.trials.iter().rev().filter(is_complete);
+        trials.find_map(|trial| {
+            let run = self.records.iter().find(|run| trial.has_record(run))?;
+            Some(Duration::from_micros(trial.took.saturating_sub(run.load).0))
+        })
     }
 
-    /// Removes these plans' runs from the log and the records, so that they count as untried.
-    pub(crate) fn forget(&mut self, plans: &[String]) -> anyhow::Result<()> {
-        let earlier = &self.log.trials[..self.earlier_trials];
-        self.earlier_trials -= earlier.iter().filter(|trial| plans.contains(&trial.plan)).count();
-        self.log.trials.retain(|trial| !plans.contains(&trial.plan));
-        self.records.retain(|run| !plans.contains(&run.name));
-        self.log.write(self.batch.directory.path())
+    /// Returns how many runs we expect to execute side by side.
+    pub(crate) fn clusters(&self) -> usize {
+        self.batch
+            .jobs
+            .map_or_else(|| self.batch.executor.expected_parallelism(), |jobs| jobs as usize)
+    }
+
+    /// Returns the record for the run with this name, unless its last attempt was set aside.
+    pub(crate) fn record(&self, name: &str) -> Option<&RunRecord> {
+        self.records.iter().find(|run| run.name == name)
+    }
+
+    /// Makes a run due for another attempt. The earlier attempt stays in the log, and keeps its files.
+    /// Returns `false`, and does nothing, if it has proven a failure.
+    pub(crate) fn set_aside(&mut self, name: &str) -> bool {
+        self.records.retain(|run| run.name != name || judge::stands(run, &self.goals));
+        self.record(name).is_none()
+    }
+
+    /// Removes the files of the `unwanted` runs, apart from any that has proven a failure. They stay in the log.
+    pub(crate) fn discard(&mut self, unwanted: &dyn Fn(&RunRecord) -> bool) -> anyhow::Result<()> {
+        let is_removable = |run: &mut RunRecord| unwanted(run) && !judge::stands(run, &self.goals);
+        let removed: Vec<RunRecord> = self.records.extract_if(.., is_removable).collect();
+        removed.iter().try_for_each(|run| self.runs.run(&run.directory).remove())
     }
 
     /// Returns the plans in progress, by name.
     pub(crate) fn running_plans(&self) -> BTreeSet<&str> {
-        self.running.iter().map(|run| run.proposal.plan.name.as_str()).collect()
+        self.running.iter().map(|run| run.plan.as_str()).collect()
     }
 
     /// Returns the plans in progress.
@@ -243,32 +275,54 @@ impl<'a> Campaign<'a> {
         self.running.iter().map(|run| &run.proposal)
     }
 
-    /// Returns whether this plan is currently running.
-    pub(crate) fn is_running(&self, plan: &str) -> bool {
-        self.running.iter().any(|run| run.proposal.plan.name == plan)
+    /// Returns whether the run with this name is in progress.
+    pub(crate) fn is_running(&self, name: &str) -> bool {
+        self.running.iter().any(|run| run.name == name)
     }
 
-    /// Returns whether this plan is neither in the log nor currently running.
-    pub(crate) fn is_untried(&self, plan: &str) -> bool {
-        self.log.runs_of(plan).next().is_none() && !self.is_running(plan)
+    /// Returns whether the run with this name has no record, and is not in progress either.
+    pub(crate) fn is_due(&self, name: &str) -> bool {
+        self.record(name).is_none() && !self.is_running(name)
+    }
+
+    /// Returns a plan's next run, which counts beside the earlier ones.
+    pub(crate) fn again(&self, proposal: &Proposal) -> Proposal {
+        let is_unused = |id: &RunId| {
+            let name = id.to_string();
+            self.log.attempts(&name).next().is_none() && !self.is_running(&name)
+        };
+
+        let replays = std::iter::once(None).chain((1..).map(|number| Some(Rerun::Again(number))));
+        let id = replays.map(|replay| proposal.plan.id.with_replay(replay)).find(is_unused);
+        let plan = PlannedRun { id: id.expect("the numbers never end"), ..proposal.plan.clone() };
+        Proposal { plan, parts: proposal.parts.clone() }
     }
 
     /// Saves a summary that cannot pass, in case this process is killed.
-    pub(crate) fn save_unfinished(&self, mut plan: SuitePlan) -> anyhow::Result<SuiteRecord> {
-        plan.add_gap(Cause::Interrupted, "the search has not finished");
-        self.batch.save(self.summary(plan))
+    pub(crate) fn save(&self) -> anyhow::Result<SuiteRecord> {
+        self.batch.save(self.summary(self.goals.clone()))
     }
 
-    /// Saves the final summary, judging all runs against `plan`.
-    pub(crate) fn conclude(&self, plan: SuitePlan) -> anyhow::Result<SuiteRecord> {
-        self.batch.conclude(self.summary(plan))
+    /// Saves the final summary, judging all runs against the goals.
+    pub fn conclude(&self) -> anyhow::Result<SuiteRecord> {
+        let mut goals = self.goals.clone();
+        if self.earlier_trials > 0 {
+            resume::require_one_store(&self.records, &mut goals);
+        }
+        self.batch.conclude(self.summary(goals))
     }
 
-    pub(crate) fn summary(&self, plan: SuitePlan) -> SuiteRecord {
+    /// Returns a summary with its tests' runs in the order of their goals, and then the other runs.
+    pub(crate) fn summary(&self, goals: SuitePlan) -> SuiteRecord {
+        let mut runs = self.records.clone();
+        runs.sort_by_cached_key(|run| {
+            goals.goals.iter().position(|goal| goal.name == run.name).unwrap_or(usize::MAX)
+        });
+
         SuiteRecord {
             discarded: self.log.discarded(&self.records),
             took: Micros((self.seconds() * 1e6) as u64),
-            ..self.batch.summary(plan, self.records.clone())
+            ..self.batch.summary(goals, runs)
         }
     }
 
@@ -277,33 +331,33 @@ impl<'a> Campaign<'a> {
         self.log.trials.len() > self.earlier_trials
     }
 
-    fn may_start(&self, budget: Duration) -> bool {
+    fn may_start(&self, limit: Duration) -> bool {
         let is_first = self.running.is_empty() && !self.has_results();
-        (is_first || self.elapsed() < budget) && !self.batch.pool.signals.is_interrupted()
+        (is_first || self.elapsed() < limit) && !self.batch.is_interrupted()
     }
 
-    /// Counts a proposal as running, and returns its job.
-    fn job(&mut self, proposal: Proposal, strategy: &mut dyn Strategy) -> Job {
-        let plan = &proposal.plan;
-        let name =
-            if strategy.replaces_runs() { plan.name.clone() } else { self.unused_name(&plan.name) };
+    /// Counts a proposal as running, and returns its job. An earlier attempt's files make room for it.
+    fn job(&mut self, mut proposal: Proposal) -> anyhow::Result<Job> {
+        let name = proposal.plan.name();
+        assert!(self.record(&name).is_none(), "{name} has a result that still counts");
 
-        let mut job = self.batch.job(PlannedRun { name: name.clone(), ..plan.clone() }, &self.runs);
-        strategy.starting(&mut job);
-        let directory = job.directory.path().to_path_buf();
-        self.running.push(StartedRun { name, directory, proposal });
-        job
-    }
+        if let Some(earlier) = self.log.attempts(&name).next_back() {
+            proposal.plan.id.attempt = earlier.id.attempt + 1;
 
-    fn unused_name(&self, plan: &str) -> String {
-        let is_used = |name: &String| {
-            self.log.runs_of(plan).any(|trial| trial.name == *name)
-                || self.running.iter().any(|run| run.name == *name)
-        };
+            // The summary must not point at the next attempt's files.
+            self.save()?;
+            let (files, aside) =
+                (self.runs.run(&name), self.runs.run(&earlier.id.superseded_directory()));
+            if files.path().exists() && !aside.path().exists() {
+                std::fs::rename(files.path(), aside.path())
+                    .with_context(|| format!("cannot move {}", files.path().display()))?;
+            }
+        }
 
-        let repetitions = (1..).map(|number| repetition_name(plan, number));
-        let mut names = std::iter::once(plan.to_string()).chain(repetitions);
-        names.find(|name| !is_used(name)).expect("the names never end")
+        let job = self.batch.job(proposal.plan.clone(), &self.runs);
+        let plan = trial::plan_name(&proposal.plan.id);
+        self.running.push(StartedRun { name, plan, proposal });
+        Ok(job)
     }
 
     /// Handles a finished run. We let the strategy assess it, append it to the log as a [`Trial`],
@@ -311,29 +365,30 @@ impl<'a> Campaign<'a> {
     fn finish(
         &mut self,
         job: FinishedJob,
-        is_cut_short: bool,
+        ending: Option<Ending>,
         strategy: &mut dyn Strategy,
     ) -> anyhow::Result<Next> {
-        let index = self.running.iter().position(|run| run.directory == job.directory.path());
-        let index = index.expect("the campaign has started this job");
-        let proposal = self.running.remove(index).proposal;
+        let index = self.running.iter().position(|run| run.proposal.plan.id == job.plan.id);
+        let started = self.running.remove(index.expect("the campaign has started this job"));
         let record = match job.record {
             // An environment error must not hide a violation from an earlier run.
-            Err(error) if self.records.iter().any(|run| run.result == RunResult::Fail) => {
-                self.batch.record_of_error(&job.plan, &error)
-            }
+            Err(error) if self.has_failure() => self.batch.record_of_error(&job.plan, &error),
             record => record?,
         };
 
+        // Even an unfinished run can prove a violation or a crash.
+        let is_decided = record.result == RunResult::Pass || judge::stands(&record, &self.goals);
         // An unfinished repetition may show only a part of its plan's failure, which would look like
         // a new one.
-        let has_failed = |run: &Trial| run.result == RunResult::Fail;
-        let is_redundant = is_cut_short && self.log.runs_of(&proposal.plan.name).any(has_failed);
-
-        // Even an unfinished run can prove a violation or a crash.
-        let is_cut_short =
-            is_cut_short && !matches!(record.result, RunResult::Pass | RunResult::Fail);
-        if is_redundant || (is_cut_short && !strategy.logs_unfinished_runs(&self.batch)) {
+        let has_failed_before =
+            self.log.runs_of(&started.plan).any(|run| run.result == RunResult::Fail);
+        let is_logged = match ending {
+            None => true,
+            Some(_) if has_failed_before => false,
+            Some(Ending::CutShort) => is_decided || strategy.logs_unfinished_runs(&self.batch),
+            Some(Ending::Cancelled) => judge::stands(&record, &self.goals),
+        };
+        if !is_logged {
             job.directory.remove()?;
             return Ok(Next::Continue);
         }
@@ -343,45 +398,37 @@ impl<'a> Campaign<'a> {
 
         let workloads = std::iter::once(&job.plan.workload).chain(&job.plan.alongside);
         let trial = Trial {
-            parts: proposal.parts,
+            parts: started.proposal.parts,
             workloads: workloads.map(|workload| workload.name().to_string()).collect(),
             seconds: self.seconds(),
             took: job.took,
-            is_cut_short,
+            is_cut_short: ending.is_some() && !is_decided,
             audit: audit_length(&events).unwrap_or_default(),
-            ..Trial::from_record(&record, proposal.plan.name)
+            ..Trial::from_record(&record)
         };
-        let run = FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
-        let Some(mut run) = strategy.absorb(run)? else { return Ok(Next::Continue) };
+        let mut run =
+            FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
 
-        self.records.retain(|earlier| earlier.name != run.record.name);
-        match strategy.assess(&self.log, &mut run) {
-            Files::Keep => self.records.push(run.record),
-            Files::Remove => run.directory.remove()?,
+        let files = strategy.assess(self, &mut run);
+        let is_other_store =
+            self.earlier_trials > 0 && resume::is_other_store(&run.record, &self.records);
+        if files == Files::Keep || is_other_store {
+            self.records.push(run.record);
+        } else {
+            run.directory.remove()?;
         }
 
-        self.append(run.trial.clone())?;
+        // A full disk must not hide a violation.
+        let logged = self.log.append(self.batch.directory.path(), run.trial.clone());
+        if !self.has_failure() {
+            logged?;
+        }
         strategy.observe(self, &run.trial)
     }
 
-    /// Adds the result of a test whose runs the strategy has absorbed.
-    pub(crate) fn add_result(&mut self, record: RunRecord, took: Micros) -> anyhow::Result<()> {
-        let trial = Trial::from_record(&record, record.name.clone());
-        self.records.push(record);
-        self.append(Trial { seconds: self.seconds(), took, ..trial })
+    fn has_failure(&self) -> bool {
+        self.records.iter().any(|run| run.result == RunResult::Fail)
     }
-
-    fn append(&mut self, trial: Trial) -> anyhow::Result<()> {
-        let logged = self.log.append(self.batch.directory.path(), trial);
-        // A full disk must not hide a violation.
-        let has_failure = self.records.iter().any(|run| run.result == RunResult::Fail);
-        if has_failure { Ok(()) } else { logged }
-    }
-}
-
-/// Names a plan's repetition. `number` counts from one.
-pub(crate) fn repetition_name(plan: &str, number: usize) -> String {
-    format!("{plan}-again-{number}")
 }
 
 fn audit_length(events: &[EventRecord]) -> Option<Micros> {

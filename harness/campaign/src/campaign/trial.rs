@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    AssertionCoverage, CrashImage, Effect, FaultRecord, Finding, RunOutcome, RunRecord, RunResult,
-    Symptom,
+    AssertionCoverage, CrashImage, Effect, FaultRecord, Finding, Rerun, RunId, RunOutcome,
+    RunRecord, RunResult, Symptom, Verified,
 };
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_runner::images::FileOperation;
@@ -17,7 +17,9 @@ use crate::standard::survey::Outcome;
 /// One run in a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Trial {
-    /// The run's directory name.
+    /// The run's identity.
+    pub id: RunId,
+    /// The run's name.
     pub name: String,
     /// The plan's name, which is also the name of its first run.
     pub plan: String,
@@ -27,6 +29,8 @@ pub struct Trial {
     pub sentence: String,
     /// The kinds of fault that took effect.
     pub faults: BTreeSet<splitbrain_record::FaultKind>,
+    /// What the run has verified.
+    pub verified: Verified,
     /// The run's workloads, as `--workload` names them.
     pub workloads: BTreeSet<String>,
     /// When the run ended, in seconds since the campaign started.
@@ -49,6 +53,9 @@ pub struct Trial {
     /// Whether the budget or a signal ended the run early.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_short: bool,
+    /// Whether the run had no result because the machine was overloaded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_overloaded: bool,
     /// Whether the run missed the main fault, snapshot, stale-read window or failover that its plan
     /// aims for.
     pub missed_state: bool,
@@ -151,11 +158,14 @@ pub struct LogLine {
 }
 
 impl Trial {
-    /// Creates a plan's first trial, with no measurements yet.
-    pub(crate) fn new(plan: String, result: RunResult, why: String) -> Trial {
+    /// Creates a trial with no measurements yet.
+    pub(crate) fn new(id: RunId, result: RunResult, why: String) -> Trial {
         Trial {
-            name: plan.clone(),
-            plan,
+            name: id.to_string(),
+            plan: plan_name(&id),
+            id,
+            verified: Verified::default(),
+            was_overloaded: false,
             parts: Vec::new(),
             sentence: String::new(),
             faults: BTreeSet::new(),
@@ -183,13 +193,14 @@ impl Trial {
         }
     }
 
-    pub(super) fn from_record(record: &RunRecord, plan: String) -> Trial {
+    pub(super) fn from_record(record: &RunRecord) -> Trial {
         let faults = &record.faults;
         let has_effect = faults.is_empty() || faults.iter().any(FaultRecord::took_effect);
         let has_skipped = faults.iter().any(|fault| matches!(fault.effect, Effect::Skipped(_)));
 
         Trial {
-            name: record.name.clone(),
+            verified: record.verified(),
+            was_overloaded: splitbrain_judge::was_overloaded(record),
             sentence: plan_sentence(record),
             faults: faults
                 .iter()
@@ -201,7 +212,7 @@ impl Trial {
             remarks: record.remarks.clone(),
             known: record.known_bugs_seen().into_iter().map(String::from).collect(),
             assertions: splitbrain_judge::assertion_coverage(std::slice::from_ref(record)),
-            ..Trial::new(plan, record.result, record.why.clone())
+            ..Trial::new(record.id.clone(), record.result, record.why.clone())
         }
     }
 
@@ -231,8 +242,13 @@ impl Trial {
     }
 
     pub(crate) fn to_outcome(&self) -> RunOutcome {
-        let Trial { name, result, why, assertions, .. } = self.clone();
-        RunOutcome { name, result, why, assertions }
+        let Trial { name, id, result, why, verified, assertions, .. } = self.clone();
+        RunOutcome { name, id, result, why, verified, assertions }
+    }
+
+    /// Returns whether `record` is this trial's.
+    pub(crate) fn has_record(&self, record: &RunRecord) -> bool {
+        self.name == record.name && self.id.attempt == record.id.attempt
     }
 
     /// Returns whether the run failed or showed a known bug.
@@ -242,11 +258,19 @@ impl Trial {
 
     /// Returns whether this run repeats an earlier run's plan.
     pub fn is_repetition(&self) -> bool {
-        self.name != self.plan
+        self.name != self.plan || self.id.attempt > 1
     }
 
     /// Returns whether the run's plan has the part with this name.
     pub fn has_part(&self, name: &str) -> bool {
         self.parts.iter().any(|part| part == name)
+    }
+}
+
+/// Returns the name of the first run with this run's plan.
+pub(super) fn plan_name(id: &RunId) -> String {
+    match id.replay {
+        Some(Rerun::Again(_)) => id.with_replay(None).to_string(),
+        _ => id.to_string(),
     }
 }

@@ -233,7 +233,8 @@ mod tests {
             format!("composed {names} p l s").split(' ').map(String::from).collect::<Vec<_>>()
         };
         let run = |coverage: &mut Coverage, names, is_complete: bool| {
-            let passed = Trial::new(String::new(), RunResult::Pass, String::new());
+            let passed =
+                Trial::new(splitbrain_record::RunId::own(""), RunResult::Pass, String::new());
             coverage.start(&plan(names));
             coverage.finish(&Trial {
                 parts: plan(names),

@@ -4,33 +4,27 @@
 //! example, once it has tried a pause, some complete plan with a pause must reach a verdict. Twenty
 //! passing plans with other faults tell us nothing about pauses.
 
-use splitbrain_record::{Cause, Goal, Obstacle, RunResult, SuitePlan};
+use splitbrain_record::{Cause, FaultKind, Goal, Obstacle, RunResult, SuitePlan, Verified};
 use splitbrain_reports::text::{Offer, OfferedPart};
 
-use super::opening::test_of;
 use super::{images, is_recording};
 use crate::campaign::log::Log;
 use crate::campaign::trial::Trial;
 use crate::plans::catalog::{Dimension, size_name};
+use crate::standard::STANDARD;
 
-/// Returns the goals for the search in `log`, as a suite plan for the judge.
+/// Returns the goals for the search in `log`, apart from its standard tests.
 pub(super) fn plan(log: &Log) -> SuitePlan {
     let offer = offer_with_observed_obstacles(log);
     let mut plan = log.empty_plan();
 
-    // A search must not pass with less evidence than `splitbrain run`.
-    for test in &offer.standard_tests {
-        let why = "the standard suite did not finish; raise --budget, or continue the search";
-        plan.add_goal(Goal {
-            name: standard_goal(test),
-            runs: Vec::new(),
-            why_untested: Some(why.to_string()),
-        });
-    }
-
     for trial in &log.trials {
         for name in begun_by(trial, &offer) {
             plan.add_goal(goal(name, [trial]));
+        }
+        for kind in live_faults(trial) {
+            let needs = Verified { faults: [*kind].into(), ..Verified::default() };
+            plan.add_goal(Goal { needs, ..Goal::new(fault_goal(*kind)) });
         }
     }
 
@@ -60,7 +54,7 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
             let name = describe(guarantee);
             let why = format!("{name} was not tested; `--focus NAME` selects guarantees");
             if plan.goals.iter().all(|goal| goal.name != name) {
-                plan.add_goal(Goal { name, runs: Vec::new(), why_untested: Some(why) });
+                plan.add_goal(Goal { why_untested: Some(why), ..Goal::new(name) });
             }
         }
     }
@@ -91,7 +85,7 @@ pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
 /// Returns a goal that these runs test. A run that passed without doing what its plan says doesn't
 /// count.
 fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
-    let mut goal = Goal { name, runs: Vec::new(), why_untested: None };
+    let mut goal = Goal::new(name);
     for trial in trials {
         if trial.result == RunResult::Pass && !trial.is_complete {
             let (name, run, why) = (&goal.name, &trial.name, trial.reason());
@@ -125,16 +119,10 @@ fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
         };
     }
 
-    let mut goals = Vec::new();
-    if trial.standard.is_some() && !is_preparation(trial, offer) {
-        goals.push(standard_goal(test_of(&trial.plan)));
-    }
+    let mut goals: Vec<String> = live_faults(trial).copied().map(fault_goal).collect();
     if trial.result == RunResult::Environment && trial.faults.is_empty() {
         return goals;
     }
-
-    let live_faults = trial.faults.iter().filter(|_| trial.cut.is_none());
-    goals.extend(live_faults.map(|kind| format!("the fault `{kind}`")));
     if is_preparation(trial, offer) {
         return goals;
     }
@@ -167,11 +155,16 @@ fn describe(part: &OfferedPart) -> String {
 fn is_preparation(trial: &Trial, offer: &Offer) -> bool {
     is_recording(trial)
         || images::is_lone_start(trial)
-        || (trial.standard.is_some() && offer.standard_tests.is_empty())
+        || (trial.has_part(STANDARD) && offer.standard_tests.is_empty())
 }
 
-fn standard_goal(test: &str) -> String {
-    format!("the standard test `{test}`")
+/// Returns the faults that took effect in a run, unless the run serves crash images.
+fn live_faults(trial: &Trial) -> impl Iterator<Item = &FaultKind> {
+    trial.faults.iter().filter(|_| !trial.id.is_for_images())
+}
+
+fn fault_goal(kind: FaultKind) -> String {
+    format!("the fault `{kind}`")
 }
 
 fn why_nothing_was_tested(log: &Log) -> String {

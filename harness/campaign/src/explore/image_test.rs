@@ -1,24 +1,23 @@
-//! The standard test of crash images, while it runs. The suite's strategy asks it for runs: first one
+//! The standard test of crash images, while it runs. The suite's schedule asks it for runs: first one
 //! short recording, and then that recording's images.
 //!
-//! The runs are judged together, by the goals of a search. The worst one then stands for the test in
-//! the suite, and we remove the others.
+//! The runs are in the suite's log like any others. We judge them together, by the goals of a search. The worst
+//! one then stands for the test, and of the others only the failures keep their files.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
-use splitbrain_record::{Goal, Obstacle, RunRecord, RunResult, SuiteRecord, Untested};
-use splitbrain_reports::text::ExploreReport;
+use splitbrain_record::{Obstacle, RunId, RunRecord, RunResult, SuitePlan, SuiteRecord, Untested};
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::batch::{Batch, Origin};
-use splitbrain_runner::pool::job::Job;
+use splitbrain_testbed::clock::micros;
 
-use super::{CRASH_IMAGES, Explorer, Options, goals, outcome};
-use crate::campaign::log::Log;
-use crate::campaign::{Campaign, Files, FinishedRun, Proposal, Strategy as _, repetition_name};
+use super::{CRASH_IMAGES, Explorer, Options, goals, images, planner};
+use crate::campaign::log::{Header, Log};
+use crate::campaign::trial::Trial;
+use crate::campaign::{Campaign, Files, FinishedRun, Proposal};
+use crate::findings;
 use crate::standard::ImagePlan;
 
 /// How many images we want to test before the test's time ends it. A busy machine gets through
@@ -34,59 +33,77 @@ pub(crate) enum ImageResult {
     Run(Box<RunRecord>, Micros),
     /// The store gave us no image to test.
     NoImages(Untested),
-    /// The test ended before any run had a result.
-    Unfinished(Goal),
+    /// The test ended without a result, for this reason.
+    Unfinished(String),
 }
 
 /// A test of crash images in progress.
 pub(crate) struct ImageTest {
-    name: String,
+    pub id: RunId,
     /// How long to test images.
     time: Duration,
     explorer: Explorer<'static>,
-    /// The test's runs. The suite's log only gets the one that stands for the test.
-    log: Log,
-    /// The records for the runs whose files we kept.
-    records: Vec<RunRecord>,
-    /// The directory that contains the runs.
+    /// Describes the test as a search.
+    header: Header,
+    /// How many runs the suite had logged before this test began.
+    earlier_trials: usize,
+    /// The suite's directory, which holds our recordings.
     directory: SuiteDirectory,
-    began: Instant,
+    began: Duration,
     /// When the recording ended.
-    recorded: Option<Instant>,
+    recorded: Option<Duration>,
     /// A run that we chose ahead of time, to find out whether any is left.
     upcoming: Option<Proposal>,
-    /// Whether the suite has the test's result. Some of its runs may still be ending.
-    is_concluded: bool,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Testing,
+    /// No further run could change the result.
+    Decided,
+    /// The suite has the result. Some runs may still be ending.
+    Concluded,
 }
 
 impl ImageTest {
     /// Prepares a test, and adds its targets to the suite's batch.
-    pub(crate) fn begin(plan: ImagePlan, batch: &mut Batch<'_>) -> anyhow::Result<ImageTest> {
-        let ImagePlan { name, subject, time } = plan;
+    pub(crate) fn begin(plan: ImagePlan, campaign: &mut Campaign<'_>) -> anyhow::Result<ImageTest> {
+        let ImagePlan { id, subject, time } = plan;
         let options = Options { shapes: vec![CRASH_IMAGES.to_string()], ..Options::default() };
-        let seed = batch.origin.seed.child(&name);
-        let (explorer, mut log) = Explorer::new(subject, options, seed, None, &|_| {})?;
-        log.header.offer = explorer.planner.offer();
-        batch.targets.add(&explorer.targets(), 1)?;
+        let seed = campaign.batch.origin.seed.child(&id.to_string());
+        let (mut explorer, Log { mut header, .. }) =
+            Explorer::new(subject, options, seed, None, &|_| {})?;
+        header.offer = explorer.planner.offer();
+        campaign.batch.targets.add(&explorer.targets(), 1)?;
 
-        let directory = batch.directory.inner(&format!("{name}.search"));
-        // A resumed suite may find the runs of a session that was killed.
-        if directory.path().exists() {
-            directory.remove()?;
-        }
-        fs::create_dir(directory.path())?;
-        Ok(ImageTest {
-            name,
+        // An earlier session's recording is gone, so the test starts over. Its failures stand.
+        let trials = campaign.log.trials.iter().filter(|trial| is_run_of(&id, &trial.id));
+        let earlier = Log { header: header.clone(), trials: trials.cloned().collect() };
+        explorer.planner.next = earlier.next_number(planner::plan_number);
+        explorer.images.next = earlier.next_number(images::image_number);
+        campaign.discard(&|run| is_run_of(&id, &run.id))?;
+        images::remove_recordings(&campaign.runs);
+
+        let mut test = ImageTest {
+            id,
             time: time.map_or(Duration::ZERO, Time::duration),
             explorer,
-            log,
-            records: Vec::new(),
-            directory,
-            began: Instant::now(),
+            header,
+            earlier_trials: campaign.log.trials.len(),
+            directory: campaign.runs.clone(),
+            began: campaign.elapsed(),
             recorded: None,
             upcoming: None,
-            is_concluded: false,
-        })
+            stage: Stage::Testing,
+        };
+        test.observe(campaign);
+        Ok(test)
+    }
+
+    /// Returns whether an earlier session has begun a test.
+    pub(crate) fn has_begun(plan: &ImagePlan, campaign: &Campaign<'_>) -> bool {
+        campaign.log.trials.iter().any(|trial| is_run_of(&plan.id, &trial.id))
     }
 
     /// Returns how long a test may go on after its recording.
@@ -94,91 +111,99 @@ impl ImageTest {
         OVERTIME_FACTOR * plan.time.map_or(Duration::ZERO, Time::duration)
     }
 
-    /// Returns the test's runs in progress, by their plans' names.
-    pub(crate) fn running<'c>(campaign: &'c Campaign<'_>) -> BTreeSet<&'c str> {
-        let own = campaign.running().filter(|run| run.plan.imaging.is_some());
-        own.map(|run| run.plan.name.as_str()).collect()
+    /// Returns the test's runs in progress, by name.
+    pub(crate) fn running(campaign: &Campaign<'_>) -> BTreeSet<String> {
+        campaign
+            .running()
+            .filter(|run| run.plan.imaging.is_some())
+            .map(|run| run.plan.name())
+            .collect()
+    }
+
+    pub(crate) fn has_run(&self, run: &RunId) -> bool {
+        is_run_of(&self.id, run)
+    }
+
+    /// Returns the part of the suite's log that counts for this test.
+    fn log(&self, campaign: &Campaign<'_>) -> Log {
+        let (earlier, later) = campaign.log.trials.split_at(self.earlier_trials);
+        let failures = earlier.iter().filter(|trial| trial.result == RunResult::Fail);
+        let trials: Vec<Trial> =
+            failures.chain(later).filter(|trial| self.has_run(&trial.id)).cloned().collect();
+        let mut header = self.header.clone();
+        header.duplicate_images = self.explorer.images.duplicates;
+        Log { header, trials }
     }
 
     /// Returns the next run. An undecided run is repeated even after the test's time has ended,
     /// because the test cannot pass without it.
     pub(crate) fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        if self.is_decided() {
+        if self.stage != Stage::Testing {
             return None;
         }
 
-        let running = ImageTest::running(campaign);
+        let log = self.log(campaign);
         self.upcoming
             .take()
-            .or_else(|| self.explorer.repetition(&self.log, &running, false))
-            .or_else(|| self.new_run())
+            .or_else(|| self.explorer.repetition(&log, campaign, false))
+            .or_else(|| self.new_run(&log, campaign.elapsed()))
     }
 
-    fn new_run(&mut self) -> Option<Proposal> {
-        if self.has_enough_images() {
+    fn new_run(&mut self, log: &Log, now: Duration) -> Option<Proposal> {
+        let factor = if log.images().count() >= IMAGES_MIN { 1 } else { OVERTIME_FACTOR };
+        if self.recorded.is_some_and(|recorded| now >= recorded + factor * self.time) {
             return None;
         }
 
         let Explorer { images, planner, .. } = &mut self.explorer;
-        let recording = images.next_brief_recording(planner, &self.log);
-        recording.or_else(|| images.next_image(&planner.space, &self.log))
+        let recording = images.next_brief_recording(planner, log);
+        recording.or_else(|| images.next_image(&planner.space, log))
     }
 
-    fn has_enough_images(&self) -> bool {
-        let Some(recorded) = self.recorded else { return false };
-        let factor = if self.log.images().count() >= IMAGES_MIN { 1 } else { OVERTIME_FACTOR };
-        recorded.elapsed() >= factor * self.time
-    }
-
-    /// Returns whether no further run could change the result.
-    fn is_decided(&self) -> bool {
-        let has_failed = self.log.trials.iter().any(|trial| trial.result == RunResult::Fail);
-        has_failed || self.log.stopped_by().is_some()
-    }
-
-    /// Gives a job its place among the test's runs.
-    pub(crate) fn starting(&self, job: &mut Job) {
-        let earlier = self.log.runs_of(&job.plan.name).count();
-        if earlier > 0 {
-            job.plan.name = repetition_name(&job.plan.name, earlier);
-        }
-        job.directory = self.directory.run(&job.plan.name);
-    }
-
-    /// Takes one of the test's finished runs.
-    pub(crate) fn add(&mut self, mut run: FinishedRun) -> anyhow::Result<()> {
-        if self.is_concluded {
-            return Ok(());
-        }
-
-        match self.explorer.assess(&self.log, &mut run) {
-            Files::Keep => self.records.push(run.record),
-            Files::Remove => run.directory.remove()?,
-        }
+    /// Fills in the trial for one of the test's runs, and decides whether we may need its files.
+    pub(crate) fn assess(&mut self, campaign: &Campaign<'_>, run: &mut FinishedRun) -> Files {
+        let files = self.explorer.assess(&self.log(campaign), run);
         if run.trial.recording.is_some() {
-            self.recorded.get_or_insert_with(Instant::now);
+            self.recorded.get_or_insert(campaign.elapsed());
         }
-        self.log.trials.push(run.trial);
-        Ok(())
+        if self.stage == Stage::Concluded && run.trial.result != RunResult::Fail {
+            Files::Remove
+        } else {
+            files
+        }
+    }
+
+    /// Catches up with the suite's log.
+    pub(crate) fn observe(&mut self, campaign: &Campaign<'_>) {
+        let log = self.log(campaign);
+        let has_failed = log.trials.iter().any(|trial| trial.result == RunResult::Fail);
+        if self.stage == Stage::Testing && (has_failed || log.stopped_by().is_some()) {
+            self.stage = Stage::Decided;
+        }
     }
 
     /// Returns the result, once, as soon as it is known. A failure doesn't wait for the other runs.
     pub(crate) fn take_result(
         &mut self,
-        campaign: &Campaign<'_>,
+        campaign: &mut Campaign<'_>,
     ) -> anyhow::Result<Option<ImageResult>> {
-        if self.is_concluded || !(self.is_decided() || self.has_ended(campaign)) {
+        if self.stage == Stage::Concluded
+            || (self.stage == Stage::Testing && !self.has_ended(campaign))
+        {
             return Ok(None);
         }
-        self.is_concluded = true;
-        self.conclude(&campaign.batch).map(Some)
+        self.stage = Stage::Concluded;
+
+        let result = self.conclude(campaign);
+        campaign.discard(&|run| self.has_run(&run.id) && run.crash_images.is_none())?;
+        Ok(Some(result))
     }
 
     fn has_ended(&mut self, campaign: &Campaign<'_>) -> bool {
         if !ImageTest::running(campaign).is_empty() {
             return false;
         }
-        if campaign.batch.pool.signals.is_interrupted() {
+        if campaign.batch.is_interrupted() {
             return true;
         }
 
@@ -186,58 +211,71 @@ impl ImageTest {
         self.upcoming.is_none()
     }
 
-    fn conclude(&mut self, suite: &Batch<'_>) -> anyhow::Result<ImageResult> {
-        self.log.header.duplicate_images = self.explorer.images.duplicates;
-        let summary = self.judge(suite)?;
-        let report = outcome::save(&self.log, &summary, &self.directory)?;
+    fn conclude(&self, campaign: &mut Campaign<'_>) -> ImageResult {
+        let log = self.log(campaign);
+        let summary = self.judge(&log, campaign);
+        let findings = findings::from_log(&log, &campaign.runs);
+        findings::write_pages(&findings, &summary.runs, &campaign.runs);
+        let coverage = images::coverage(&log);
 
-        let name = self.name.clone();
-        let is_cut_short = suite.pool.signals.is_interrupted();
-        let worst = worst_run(&summary, &report);
-        if let Some(worst) = worst.filter(|run| !is_cut_short || run.result == RunResult::Fail) {
-            fs::rename(self.directory.run(&worst.name).path(), suite.directory.run(&name).path())?;
-            let crash_images = report.crash_images;
-            let record = RunRecord { directory: name.clone(), name, crash_images, ..worst.clone() };
-            return Ok(ImageResult::Run(Box::new(record), summary.took));
+        // Among runs that passed, the last one that was kept is an image.
+        let is_cut_short = campaign.batch.is_interrupted() && summary.result != RunResult::Fail;
+        let is_shown =
+            |run: &RunRecord| findings.first().is_none_or(|finding| finding.run == run.name);
+        let mut own =
+            campaign.records.iter_mut().filter(|run| self.has_run(&run.id) && !is_cut_short);
+        if let Some(worst) = own.rfind(|run| run.result == summary.result && is_shown(run)) {
+            worst.crash_images = Some(coverage.unwrap_or_default());
+            let worst = worst.clone();
+            campaign.runs.link_title(&worst);
+            return ImageResult::Run(
+                Box::new(worst),
+                micros(campaign.elapsed().saturating_sub(self.began)),
+            );
         }
 
         let why = summary.exit_reason;
-        if report.crash_images.is_some_and(|images| images.images == 0) {
+        if !is_cut_short && coverage.is_some_and(|images| images.images == 0) {
             let obstacle = Obstacle::Target(why);
-            return Ok(ImageResult::NoImages(Untested { name, is_partial: false, obstacle }));
+            return ImageResult::NoImages(Untested {
+                name: self.id.to_string(),
+                is_partial: false,
+                obstacle,
+            });
         }
-        Ok(ImageResult::Unfinished(Goal { name, runs: Vec::new(), why_untested: Some(why) }))
+        ImageResult::Unfinished(why)
     }
 
-    /// Judges the test's runs apart from the rest of the `suite`.
-    fn judge(&self, suite: &Batch<'_>) -> anyhow::Result<SuiteRecord> {
-        let batch = Batch {
-            directory: self.directory.clone(),
-            origin: Origin { part: None, ..suite.origin.clone() },
-            began: self.began,
-            ..suite.clone()
-        };
-        let summary = batch.summary(goals::plan(&self.log), self.records.clone());
-        batch.conclude(SuiteRecord { discarded: self.log.discarded(&self.records), ..summary })
+    /// Judges the test's runs apart from the rest of the suite, which answers for the required assertions.
+    fn judge(&self, log: &Log, campaign: &Campaign<'_>) -> SuiteRecord {
+        let mut records = campaign.records.clone();
+        records.retain(|run| self.has_run(&run.id));
+        let mut discarded = log.discarded(&records);
+        records.iter_mut().for_each(|run| run.assertions = Default::default());
+        discarded.iter_mut().for_each(|run| run.assertions = Default::default());
+
+        let summary = campaign.batch.summary(SuitePlan::default(), records);
+        splitbrain_judge::conclude(SuiteRecord {
+            plan: goals::plan(log),
+            discarded,
+            part: None,
+            ..summary
+        })
     }
 
     /// Returns whether the suite has the result, and none of the test's runs is in progress.
     pub(crate) fn is_over(&self, campaign: &Campaign<'_>) -> bool {
-        self.is_concluded && ImageTest::running(campaign).is_empty()
+        self.stage == Stage::Concluded && ImageTest::running(campaign).is_empty()
     }
 }
 
-/// Removes the recordings, which may be large, and the runs that don't stand for the test.
+/// Removes the recordings, which may be large.
 impl Drop for ImageTest {
     fn drop(&mut self) {
-        self.directory.remove().unwrap_or_else(|error| tracing::error!("{error:#}"));
+        images::remove_recordings(&self.directory);
     }
 }
 
-/// Returns a run that has the test's result. Among runs that passed, the last one that was kept is
-/// an image.
-fn worst_run<'a>(summary: &'a SuiteRecord, report: &ExploreReport) -> Option<&'a RunRecord> {
-    let is_shown =
-        |run: &RunRecord| report.findings.first().is_none_or(|finding| finding.run == run.name);
-    summary.runs.iter().rfind(|run| run.result == summary.result && is_shown(run))
+fn is_run_of(test: &RunId, run: &RunId) -> bool {
+    run.is_for_images() && (&run.test, run.repetition) == (&test.test, test.repetition)
 }

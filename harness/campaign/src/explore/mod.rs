@@ -2,7 +2,7 @@
 //! store.
 //!
 //! ```text
-//! opening (the standard suite) ------+
+//! the standard suite's schedule -----+
 //! planner -> composer -> plans::space -> campaign -> log -> findings, coverage
 //!    ^-----------------------------------------------+
 //! ```
@@ -14,7 +14,7 @@
 //! `completeness` checks that a run reached its intended state, and `coverage` steers the planner
 //! away from what is already covered or costly. About half the time goes to `images`, which
 //! restarts the store on crash images from a few recorded runs. `goals` lists what the search must
-//! show in order to pass.
+//! show in order to pass, and `search` runs it all.
 
 mod completeness;
 mod composer;
@@ -22,9 +22,9 @@ mod coverage;
 mod goals;
 pub(crate) mod image_test;
 mod images;
-mod opening;
 pub mod outcome;
 mod planner;
+mod search;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -35,26 +35,23 @@ use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{RunResult, Untested, Waiver};
-use splitbrain_reports::text::{ExploreReport, ExploreStep, Offer};
+use splitbrain_reports::text::ExploreStep;
 
 use self::images::{ImageSearch, is_recording};
-use self::opening::STANDARD;
 use self::planner::Planner;
-use super::standard::check_skips;
-use super::standard::survey::Outcome;
+use super::standard::{STANDARD, check_skips};
 pub use crate::plans::catalog::CRASH_IMAGES;
 use crate::plans::catalog::Catalog;
 pub use crate::plans::random::NAME as RANDOM;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
-use splitbrain_runner::batch::Batch;
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::images::Imaging;
-use splitbrain_runner::suite::plan::{Observation, PlannedRun};
+use splitbrain_runner::suite::plan::PlannedRun;
 
 use super::campaign::log::{Header, Kind, Log};
 use super::campaign::trial::Trial;
-use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
+use super::campaign::{Campaign, Files, FinishedRun, Proposal};
 use super::subject::Subject;
 use super::{findings, from_yaml, to_yaml};
 use crate::plans::space::Space;
@@ -161,43 +158,19 @@ impl<'a> Explorer<'a> {
         all
     }
 
-    /// Runs plans until a limit is reached.
-    pub fn run(
-        mut self,
-        campaign: &mut Campaign<'_>,
-    ) -> anyhow::Result<(ExploreReport, RunResult)> {
-        self.save_offer(campaign)?;
-        save_unfinished(campaign)?;
-
-        let budget = self.options.budget;
-        let searched = campaign.run(&mut self, budget);
-        images::remove_recordings(campaign);
-        searched?;
-
-        self.save_offer(campaign)?;
-        let summary = campaign.conclude(goals::plan(&campaign.log))?;
-        Ok((outcome::save(&campaign.log, &summary, &campaign.batch.directory)?, summary.result))
-    }
-
-    fn save_offer(&self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
-        campaign.log.header.offer =
-            Offer { waived: self.options.waived.clone(), ..self.planner.offer() };
-        campaign.log.header.duplicate_images = self.images.duplicates;
-        campaign.log.write(campaign.batch.directory.path())
-    }
-
     /// Returns a plan to run again. An inconclusive plan is due right away, because the search
     /// cannot pass without it. Repeating a failed plan only gives us a reproduction rate, so that
     /// can wait until the search is ending.
-    fn repetition(&self, log: &Log, running: &BTreeSet<&str>, is_ending: bool) -> Option<Proposal> {
+    fn repetition(&self, log: &Log, campaign: &Campaign<'_>, is_ending: bool) -> Option<Proposal> {
+        let running = &campaign.running_plans();
         let mut names = inconclusive_plans(log);
         names.retain(|name| !running.contains(name));
         if is_ending {
             names.extend(findings::to_repeat(log, running));
         }
 
-        let is_due = |proposal: &&Proposal| names.contains(&proposal.plan.name.as_str());
-        self.repeatable.iter().find(is_due).cloned()
+        let is_due = |proposal: &&Proposal| names.contains(&proposal.plan.name().as_str());
+        self.repeatable.iter().find(is_due).map(|proposal| campaign.again(proposal))
     }
 
     /// Returns whether it is too late to start more runs like the `earlier` ones. We need enough
@@ -306,26 +279,14 @@ impl<'a> Explorer<'a> {
             (self.progress)(&ExploreStep { plan: &plan, ..trial.to_step() });
         }
     }
-}
 
-impl Strategy for Explorer<'_> {
-    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let running = campaign.running_plans();
-        self.repetition(&campaign.log, &running, false)
-            .or_else(|| self.planner.next_standard_test(&campaign.log, &running))
-            .or_else(|| self.new_run(campaign))
-            .or_else(|| self.repetition(&campaign.log, &running, true))
-    }
-
+    /// Fills in a finished run's trial, and decides whether a finding or a report needs its files.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
         match &run.plan.imaging {
             Some(Imaging::Recover(image, _)) => self.images.assess_image(&mut run.trial, image),
             Some(Imaging::Record) => {}
-            None if run.trial.has_part(STANDARD) => {
-                // The judge already requires a standard test to do what its plan says.
-                run.trial.is_complete = true;
-                run.trial.standard = Some(Outcome::new(&run.record, &self.planner.space.subject));
-            }
+            // The judge already requires a standard test to do what its plan says.
+            None if run.trial.has_part(STANDARD) => run.trial.is_complete = true,
             None => completeness::assess(run, &self.planner.space),
         }
 
@@ -354,59 +315,23 @@ impl Strategy for Explorer<'_> {
             RunResult::Fail => run.trial.cut.is_some() && !is_needed,
             _ => false,
         };
-        if !is_settled && !run.trial.is_repetition() {
+        let is_listed = self.repeatable.iter().any(|other| other.plan.name() == run.trial.plan);
+        if !is_settled && !is_listed && run.trial.name == run.trial.plan {
             run.trial.suite = Some(to_yaml(&run.plan));
             self.repeatable
                 .push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
         }
         files
     }
-
-    fn logs_unfinished_runs(&self, _batch: &Batch<'_>) -> bool {
-        true
-    }
-
-    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
-        if !trial.is_cut_short {
-            self.show_progress(trial, campaign);
-        }
-
-        if let Some(recording) = &trial.recording {
-            self.planner.space.file_operations.extend(recording.operations.clone());
-        }
-        if !trial.is_repetition() && trial.cut.is_none() {
-            self.planner.coverage.finish(trial);
-        }
-        if trial.standard.is_some() {
-            self.planner.learn(&campaign.log);
-        }
-
-        // The files must be usable even if this process is killed.
-        if trial.result != RunResult::Pass && !(trial.is_familiar && trial.cut.is_some()) {
-            save_unfinished(campaign)?;
-        }
-
-        let has_enough = (self.options.first && trial.result == RunResult::Fail)
-            || self.planner.opening.fails_without_faults;
-        Ok(if has_enough || campaign.log.stopped_by().is_some() {
-            Next::Stop
-        } else {
-            Next::Continue
-        })
-    }
-}
-
-fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<()> {
-    let summary = campaign.save_unfinished(goals::plan(&campaign.log))?;
-    outcome::save(&campaign.log, &summary, &campaign.batch.directory).map(drop)
 }
 
 /// Returns the plans that must run again, because they started to test something that no conclusive
-/// run has covered.
+/// run has covered. The schedule takes care of the standard tests.
 fn inconclusive_plans(log: &Log) -> Vec<&str> {
     let is_due = |trial: &&Trial| {
         let finished = log.runs_of(&trial.plan).filter(|run| !run.is_cut_short);
         trial.suite.is_some()
+            && !trial.has_part(STANDARD)
             && !log.runs_of(&trial.plan).any(Trial::is_conclusive)
             && finished.count() <= REPETITIONS_MAX
             && goals::has_open_goal(trial, log)
@@ -431,10 +356,14 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
     let names = [findings::to_repeat(log, &BTreeSet::new()), inconclusive_plans(log)].concat();
 
     let mut proposals = Vec::new();
-    for trial in log.plans().filter(|trial| names.contains(&trial.plan.as_str())) {
+    for trial in log
+        .trials
+        .iter()
+        .filter(|trial| trial.cut.is_none() && names.contains(&trial.plan.as_str()))
+    {
         if let Some(suite) = &trial.suite {
             let mut plan = from_yaml(&trial.plan, suite, &space.subject.kinds)?;
-            plan.observes = trial.standard.map(|_| Observation::Resources);
+            plan.id = trial.id.clone();
             plan.imaging = is_recording(trial).then_some(Imaging::Record);
             proposals.push(Proposal { plan, parts: trial.parts.clone() });
         }

@@ -14,14 +14,15 @@ use serde_json::json;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::{Diagnostic, Obstacle, Resources};
+use splitbrain_record::{Diagnostic, Obstacle, Resources, RunRole};
 use splitbrain_reports::text::{Offer, OfferedPart};
+use splitbrain_runner::batch::selection;
 use splitbrain_runner::suite::Run;
+use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 
 use super::composer::{self, CANDIDATES};
 use super::coverage::Coverage;
-use super::opening::Opening;
 use super::survey;
 use crate::Refusal;
 use crate::campaign::Proposal;
@@ -30,6 +31,8 @@ use crate::plans::calibration::{Calibration, Failover};
 use crate::plans::catalog::{CRASH_IMAGES, Dimension, Part, size_name};
 use crate::plans::chores::allows_visit;
 use crate::plans::space::Space;
+use crate::standard::survey::Outcomes;
+use crate::standard::{Measured, StandardSuite};
 
 /// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
 /// all after each recovery is quick. Overwritten values and deleted keys also make a store compact
@@ -61,12 +64,12 @@ struct Candidate {
 pub(super) struct Planner {
     pub space: Space,
     pub coverage: Coverage,
-    pub opening: Opening,
-    /// The failover time that the user gave.
-    given_failover: Option<Time>,
+    /// The tests that the search opens with.
+    pub standard: StandardSuite,
+    pub measured: Measured,
     seed: Seed,
     /// The next plan's number, and the increment between plan numbers.
-    next: u64,
+    pub next: u64,
     step: u64,
     /// The parts that the user selected. A dimension with no selection is unrestricted.
     selected: BTreeMap<Dimension, BTreeSet<String>>,
@@ -82,7 +85,7 @@ impl Planner {
     /// `space`, such as a kind of fault or a workload, and `patterns` selects parts by name.
     ///
     /// The times in a plan depend on how long a failover takes. Unless `failover` gives that time,
-    /// the search measures it in its opening.
+    /// the search takes it from the standard tests.
     pub(super) fn new(
         space: Space,
         log: &Log,
@@ -98,18 +101,23 @@ impl Planner {
             }
         }
 
-        // If the search is split across n machines, machine i runs plans i, i + n, i + 2n and so
-        // on.
-        let (first, step) = log.header.part;
+        let (number, step) = log.header.part;
+        let part = selection::Part { number: number as usize, of: step as usize };
+        let selected = select(&space, patterns, &never_usable)?;
         let mut planner = Planner {
-            selected: select(&space, patterns, &never_usable)?,
+            standard: StandardSuite::for_search(
+                space.clone(),
+                part,
+                failover,
+                !selected.is_empty(),
+            ),
+            selected,
             // Once we know the failover, it may rule out more parts.
             unusable_now: never_usable.clone(),
             seed: Seed(log.header.seed),
-            next: last_plan_number(log).map_or(first, |last| last + step),
+            next: log.next_number(plan_number),
             failover: None,
-            given_failover: failover,
-            opening: Opening::default(),
+            measured: Measured::default(),
             space,
             coverage: Coverage::from_log(log),
             step,
@@ -123,7 +131,7 @@ impl Planner {
 
         planner.check_selection()?;
 
-        planner.learn(log);
+        planner.learn(&planner.standard.outcomes(&[]));
         Ok(planner)
     }
 
@@ -152,17 +160,17 @@ impl Planner {
         Err(usage(Diagnostic::new(message, help)))
     }
 
-    /// Plans the standard tests that the results so far allow, and takes the failover time from them.
-    pub(super) fn learn(&mut self, log: &Log) {
-        self.opening = Opening::new(&self.space, log, self.is_focused(), self.given_failover);
-        if let Some(failover) = self.opening.failover
+    /// Takes the failover time from the standard tests' outcomes.
+    pub(super) fn learn(&mut self, outcomes: &Outcomes) {
+        self.measured = self.standard.measured(outcomes);
+        if let Some(failover) = self.measured.failover
             && self.failover.is_none()
         {
             self.set_failover(failover);
         }
     }
 
-    fn is_focused(&self) -> bool {
+    pub(super) fn is_focused(&self) -> bool {
         !self.selected.is_empty()
     }
 
@@ -172,20 +180,6 @@ impl Planner {
             &self.space,
             Calibration { failover: Some(failover), ..self.assumed_calibration() },
         );
-    }
-
-    /// Returns the next standard test that can start. `running` names the plans in progress.
-    pub(super) fn next_standard_test(
-        &mut self,
-        log: &Log,
-        running: &BTreeSet<&str>,
-    ) -> Option<Proposal> {
-        if !self.has_live_plans() {
-            return None;
-        }
-        let mut test = self.opening.next(log, running)?;
-        test.plan.name = format!("{}-{:04}", test.plan.name, self.next);
-        Some(self.start(test))
     }
 
     /// Returns the next plan beyond the standard suite, or `None` if we must wait for a measurement
@@ -201,13 +195,13 @@ impl Planner {
     fn calibration(&self, log: &Log) -> Calibration {
         let latencies = log.trials.iter().filter_map(|trial| trial.latency);
         let rate_limit = log.trials.iter().filter_map(|trial| trial.standard?.rate_limit).min();
-        let resources = self.opening.resources;
+        let resources = self.measured.resources;
         Calibration { rate_limit, resources, ..Calibration::new(self.failover, latencies) }
     }
 
     /// Returns the calibration for deciding which parts are usable.
     fn assumed_calibration(&self) -> Calibration {
-        Calibration { resources: self.opening.resources, ..Calibration::ASSUMED }
+        Calibration { resources: self.measured.resources, ..Calibration::ASSUMED }
     }
 
     /// Returns a plan to record for crash images, for the guarantee with this index. `earlier` is how
@@ -342,8 +336,10 @@ impl Planner {
         others: &[&Part],
         calibration: Calibration,
     ) -> Option<Proposal> {
-        let kind = if fixed[0].name == CRASH_IMAGES { "recording" } else { "explored" };
-        let name = format!("{kind}-{:04}", self.next);
+        let role =
+            if fixed[0].name == CRASH_IMAGES { RunRole::Recording } else { RunRole::Explored };
+        let id = self.space.subject.variants[0].base.id.with_role(role(self.next));
+        let name = id.to_string();
         let seed = self.seed.child(&name);
         let mut rng = seed.stream("explore");
         let mut candidates =
@@ -358,7 +354,7 @@ impl Planner {
             run.name.clone_from(&name);
             run.seed = Some(seed);
             match self.space.plan(run) {
-                Ok(plan) => return Some(Proposal { plan, parts }),
+                Ok(plan) => return Some(Proposal { plan: PlannedRun { id, ..plan }, parts }),
                 Err(why) => tracing::info!("skipped a plan with {}: {why}", parts.join(", ")),
             }
         }
@@ -424,7 +420,7 @@ impl Planner {
                 .map(|variant| (variant.name.clone(), variant.describe()))
                 .collect(),
             failover: self.failover.map(Failover::describe),
-            standard_tests: if self.is_focused() { Vec::new() } else { self.opening.names() },
+            standard_tests: Vec::new(),
             parts: self.offered_parts(),
             waived: Vec::new(),
         }
@@ -492,9 +488,13 @@ impl Planner {
     }
 }
 
-/// Returns the highest plan number in the log.
-fn last_plan_number(log: &Log) -> Option<u64> {
-    log.plans().filter_map(|trial| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok()).max()
+/// Returns the number of a plan that a planner made.
+pub(super) fn plan_number(role: RunRole) -> Option<u64> {
+    if let RunRole::Explored(number) | RunRole::Recording(number) = role {
+        Some(number)
+    } else {
+        None
+    }
 }
 
 /// Returns the parts whose names match one of the patterns. Each pattern must match a supported part.

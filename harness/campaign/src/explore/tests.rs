@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::Micros;
 use splitbrain_history::testing::long_tests;
-use splitbrain_record::SuiteRecord;
+use splitbrain_record::{RunId, SuiteRecord};
+use splitbrain_reports::text::Offer;
 use splitbrain_results::summary;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
 
 use super::*;
 use crate::plans::calibration::Calibration;
+use crate::standard::survey::{Outcome, Outcomes};
 use crate::subject::Given;
 use crate::testing::{full, small, subject};
 use crate::{from_yaml, to_yaml};
@@ -18,13 +20,19 @@ use crate::{from_yaml, to_yaml};
 struct Search {
     planner: Planner,
     log: Log,
+    outcomes: Outcomes,
 }
 
 impl Search {
     fn new(kind: Description, seed: u64, options: Options) -> Search {
         let subject = subject(kind, Given::default());
         let (explorer, log) = Explorer::new(subject, options, Seed(seed), None, &|_| {}).unwrap();
-        Search { planner: explorer.planner, log }
+        Search::of(explorer, log)
+    }
+
+    fn of(explorer: Explorer<'_>, log: Log) -> Search {
+        let outcomes = explorer.planner.standard.outcomes(&[]);
+        Search { planner: explorer.planner, log, outcomes }
     }
 
     /// Returns a search whose standard tests have all passed.
@@ -36,12 +44,15 @@ impl Search {
 
     /// Logs the next standard test as passed with the given failover time, and returns its name.
     fn standard_test(&mut self, failover: Option<Time>) -> Option<String> {
-        let test = self.planner.next_standard_test(&self.log, &BTreeSet::new())?;
-        self.pass(&test, Some(Outcome { failover, ..Outcome::assumed() }));
-        if self.planner.opening.failover.is_none() {
-            self.planner.learn(&self.log);
-        }
-        Some(test.plan.name)
+        let mut due = self.planner.standard.due(&self.outcomes, Seed(1)).tests.into_iter();
+        let (test, _) = due.find(|(test, _)| !self.outcomes.contains_key(&test.plan.name()))?;
+
+        let outcome = Outcome { failover, ..Outcome::assumed() };
+        self.planner.coverage.start(&test.parts);
+        self.pass(&test, Some(outcome));
+        self.outcomes.insert(test.plan.name(), outcome);
+        self.planner.learn(&self.outcomes);
+        Some(test.plan.name())
     }
 
     /// Returns the next plan beyond the standard suite, and logs it as passed.
@@ -52,7 +63,7 @@ impl Search {
     }
 
     fn pass(&mut self, proposal: &Proposal, standard: Option<Outcome>) {
-        let passed = Trial::new(proposal.plan.name.clone(), RunResult::Pass, String::new());
+        let passed = Trial::new(proposal.plan.id.clone(), RunResult::Pass, String::new());
         let trial =
             Trial { parts: proposal.parts.clone(), standard, took: Micros(5_000_000), ..passed };
         self.planner.coverage.finish(&trial);
@@ -102,18 +113,6 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
 }
 
 #[test]
-fn a_search_opens_with_the_standard_suite_and_cannot_pass_without_it() {
-    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
-
-    let first = [(); 3].map(|()| search.standard_test(None).unwrap());
-    assert_eq!(first, ["nothing-breaks-0001", "kill-0002", "partition-0003"]);
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
-
-    while search.standard_test(None).is_some() {}
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
-}
-
-#[test]
 fn a_fault_without_effect_gets_two_other_plans() {
     let mut search = Search::opened(full(), 1, with_election(400));
     let fault = "half-open".to_string();
@@ -121,7 +120,7 @@ fn a_fault_without_effect_gets_two_other_plans() {
     search.planner.coverage.start(&parts);
 
     for is_retried in [true, true, false] {
-        let passed = Trial::new(String::new(), RunResult::Pass, String::new());
+        let passed = Trial::new(RunId::own(""), RunResult::Pass, String::new());
         search.planner.coverage.finish(&Trial { parts, is_complete: false, ..passed });
 
         parts = search.planner.next(&search.log, Duration::MAX).unwrap().parts;
@@ -157,7 +156,7 @@ fn a_load_that_doubles_a_plans_time_is_drawn_half_as_often() {
     let mut coverage = super::coverage::Coverage::default();
     for (load, took, audit) in [("set", 10, 1), ("watch", 20, 11)] {
         let [took, audit] = [took, audit].map(|seconds| Micros(seconds * 1_000_000));
-        let passed = Trial::new(String::new(), RunResult::Pass, String::new());
+        let passed = Trial::new(RunId::own(""), RunResult::Pass, String::new());
         let trial = Trial { parts: vec![load.to_string()], took, audit, ..passed };
         coverage.start(&trial.parts);
         coverage.finish(&trial);
@@ -229,7 +228,7 @@ fn the_seed_and_the_part_decide_the_plans() {
     let plans = |seed, part: &str| {
         let options = Options { part: part.parse().ok(), ..focused_on("composed") };
         let plans = Search::opened(small("nodes: 3"), seed, options).plans(3);
-        plans.into_iter().map(|one| (one.plan.name, one.parts)).unzip::<_, _, Vec<_>, Vec<_>>()
+        plans.into_iter().map(|one| (one.plan.name(), one.parts)).unzip::<_, _, Vec<_>, Vec<_>>()
     };
 
     assert_eq!(plans(1, ""), plans(1, ""));
@@ -242,8 +241,8 @@ fn the_failover_is_measured_by_a_kill_if_a_cut_causes_none() {
     let options = Options { shapes: vec!["composed".into()], ..Options::default() };
     let mut search = Search::new(small("nodes: 3"), 1, options);
 
-    assert_eq!(search.standard_test(Some(Time::from_secs(6))).unwrap(), "kill-0001");
-    assert_eq!(search.standard_test(None).unwrap(), "partition-0002");
+    assert_eq!(search.standard_test(Some(Time::from_secs(6))).unwrap(), "kill");
+    assert_eq!(search.standard_test(None).unwrap(), "partition");
     assert_eq!(search.standard_test(None), None);
     assert!(search.planner.offer().failover.unwrap().contains("6s after a kill"));
     assert!(search.plans(20).iter().all(|plan| !plan.parts.contains(&"new-leader".to_string())));
@@ -288,6 +287,7 @@ fn a_fault_without_a_conclusive_plan_is_repeated_and_prevents_a_pass() {
         let mut search = Search::opened(small("nodes: 3"), 1, focused_on("single-fault"));
         search.plans(6);
         search.log.trials[5].faults.insert(splitbrain_record::FaultKind::Stall);
+        search.log.trials[5].verified.faults.insert(splitbrain_record::FaultKind::Stall);
         let passed = search.log.trials[5].clone();
         let again = |number| Trial { name: format!("again-{number}"), ..passed.clone() };
 
@@ -318,7 +318,7 @@ fn the_users_workload_is_not_read_as_a_template() {
     let (explorer, log) =
         Explorer::new(subject, focused_on("kill"), Seed(1), None, &|_| {}).unwrap();
 
-    assert_eq!(Search { planner: explorer.planner, log }.step().plan.workload, own.workload);
+    assert_eq!(Search::of(explorer, log).step().plan.workload, own.workload);
 }
 
 #[test]

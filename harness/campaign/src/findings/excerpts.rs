@@ -92,7 +92,7 @@ fn without_passwords(text: &str) -> String {
 /// Writes a plan as a suite with one line per key, fault and step. `serde_yaml` has no flow style, but JSON is YAML too.
 fn compact_suite(plan: &PlannedRun) -> String {
     let mut run =
-        serde_json::to_value(&plan.to_suite(&plan.name).tests[0]).expect("a run is plain data");
+        serde_json::to_value(&plan.to_suite(&plan.name()).tests[0]).expect("a run is plain data");
     secret::literal::take_out(&mut run);
 
     let mut lines = vec!["suite: finding\ntests:\n- name: finding".to_string()];

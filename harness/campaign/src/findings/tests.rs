@@ -10,7 +10,7 @@ use crate::campaign::log::{Header, Kind};
 use crate::campaign::trial::{Failure, FailureCause};
 
 fn passed(plan: &str) -> Trial {
-    Trial::new(plan.to_string(), RunResult::Pass, String::new())
+    Trial::new(splitbrain_record::RunId::own(plan), RunResult::Pass, String::new())
 }
 
 /// Returns a failed run with these anomalies and gates, most severe first.

@@ -195,7 +195,7 @@ struct File {
 }
 
 /// All parts, ordered by dimension.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Catalog {
     /// Default options for the variables that none of a plan's parts define.
     pub defaults: Choices,

@@ -13,7 +13,7 @@ use splitbrain_config::units::{Rate, Time};
 use splitbrain_faults::trigger::EventKind;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::{Crash, Resources};
+use splitbrain_record::{Crash, Resources, RunId};
 use splitbrain_runner::images::FileOperation;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
@@ -51,6 +51,7 @@ const LARGE_VALUE_RATE: u32 = 30;
 const TIMEOUT_IN_LATENCIES: u64 = 20;
 
 /// The plans that a search can run.
+#[derive(Clone)]
 pub(crate) struct Space {
     pub subject: Subject,
     pub catalog: Catalog,
@@ -102,7 +103,8 @@ impl Space {
 
     /// Validates a plan as we would any suite.
     pub(crate) fn check(&self, plan: &PlannedRun) -> Result<(), Refusal> {
-        self.plan(plan.to_suite(&plan.name).tests.remove(0)).map(drop)
+        let plan = PlannedRun { id: RunId::own("plan"), ..plan.clone() };
+        self.plan(plan.to_suite("plan").tests.remove(0)).map(drop)
     }
 
     /// Validates and plans a test.
@@ -117,10 +119,7 @@ impl Space {
         }
 
         let plans = plan::expand(&suite, kinds, Seed(0), None);
-        let plan = plans.map_err(Refusal::unsupported)?.remove(0);
-
-        // A suite has no key for the standard test that a run belongs to.
-        Ok(PlannedRun { test: self.subject.variants[0].base.test.clone(), ..plan })
+        Ok(plans.map_err(Refusal::unsupported)?.remove(0))
     }
 
     /// Builds a test from `parts`. Each part is a template from `parts.yaml` with variables, such
@@ -216,7 +215,8 @@ impl Space {
             faults,
             steps,
             mix,
-            ..variant.base.to_suite(&variant.base.name).tests.remove(0)
+            name: "plan".to_string(),
+            ..variant.base.to_suite(&variant.name).tests.remove(0)
         })
     }
 
@@ -334,7 +334,7 @@ impl Space {
         context.add_chores(&mut drawn, &tasks, json!({ "at": "0s" }), "0s", draw)?;
 
         let Schedules { faults, steps } = drawn;
-        self.plan(Run { faults, steps, ..recorded.to_suite(&recorded.name).tests.remove(0) })
+        self.plan(Run { faults, steps, ..recorded.to_suite(&recorded.name()).tests.remove(0) })
     }
 
     /// Returns a trigger for each recorded file operation. Until there is a recording, any write will do.

@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, RunId, RunRole};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 use splitbrain_targets::description::Description;
@@ -46,10 +46,9 @@ impl CurrentSuite {
             .map(|name| (name.clone(), given.remove(name).unwrap_or_default()))
             .collect();
         plan.target = target.with_settings(&given, kinds).with_defaults(kinds);
-        keep_crash_strings(&mut plan.target, &recorded.target, kinds);
 
-        let test = self.test_for(&recorded.name);
-        let name = test.map_or(&recorded.name, |test| &test.name);
+        let test = self.test_for(&recorded.id);
+        let name = &test.map_or_else(|| recorded.id.test.to_string(), |test| test.name.clone());
         let of_target =
             target.kind_in(kinds).map(|kind| kind.tolerated_bugs(self.suite.accept_bugs));
         let shared = self.suite.known.iter().chain(of_target.iter().flatten());
@@ -67,12 +66,10 @@ impl CurrentSuite {
         recorded: &PlannedRun,
         kinds: &KnownTargets,
     ) -> Option<TargetSpec> {
-        let test = self.test_for(&recorded.name);
-        let of_test = test.and_then(|test| {
-            let is_control =
-                recorded.name[test.name.len().min(recorded.name.len())..].contains("control");
-            if is_control { test.control.as_ref() } else { test.target.as_ref() }
-        });
+        let test = self.test_for(&recorded.id);
+        let is_control = recorded.id.role == RunRole::Control;
+        let of_test = test
+            .and_then(|test| if is_control { test.control.as_ref() } else { test.target.as_ref() });
         let of_first = self.suite.tests.first().and_then(|first| first.target.as_ref());
         let target = of_test.or(self.suite.target.as_ref()).or(of_first)?;
 
@@ -91,31 +88,15 @@ impl CurrentSuite {
         Some(target.with_settings(&added, kinds))
     }
 
-    /// Returns the suite's own test from which the run `name` derives, as `cut-2` does from `cut`.
-    pub(super) fn test_for(&self, name: &str) -> Option<&Run> {
-        let is_suffix = |word: &str| {
-            ["again", "old", "new", "control", "fault", "free"].contains(&word)
-                || word.bytes().all(|byte| byte.is_ascii_digit())
-        };
-        let is_origin = |test: &&Run| {
-            name.strip_prefix(&test.name).is_some_and(|rest| {
-                (rest.is_empty() || rest.starts_with('-')) && rest.split('-').all(is_suffix)
-            })
-        };
-        self.suite.tests.iter().filter(is_origin).max_by_key(|test| test.name.len())
-    }
-}
+    /// Returns the suite's own test to which a run belongs.
+    pub fn test_for(&self, run: &RunId) -> Option<&Run> {
+        if run.test.is_standard {
+            return None;
+        }
 
-/// Adds the recorded target's `crash` strings to `target`. A failure that we no longer look for would
-/// seem fixed.
-fn keep_crash_strings(target: &mut TargetSpec, recorded: &TargetSpec, kinds: &KnownTargets) {
-    let (Some(now), Some(then)) = (target.kind_in(kinds), recorded.kind_in(kinds)) else { return };
-    let removed = then.launch.crash.iter().filter(|text| !now.launch.crash.contains(text));
-
-    let mut kept = now.clone();
-    kept.launch.crash.extend(removed.cloned());
-    if kept.launch.crash.len() > now.launch.crash.len() {
-        target.own = Some(Arc::new(kept));
+        // `--set` turns the canary `canary-stale` into the test `stale`.
+        let named = |name: &str| self.suite.tests.iter().find(|test| test.name == name);
+        named(&run.test.name).or_else(|| named(&format!("canary-{}", run.test.name)))
     }
 }
 
@@ -189,19 +170,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_crash_string_that_was_removed_still_counts() {
+    fn every_run_of_a_test_keeps_that_test_s_own_target() {
         let kinds = testing::kinds();
-        let suite = |crash: &str| {
-            format!(
-                "suite: s\ntarget:\n  nodes: 1\n  run: kv {{client}}\n  crash: [{crash}]\n  http:\n    \
-                 read: {{ GET: \"/{{key}}\" }}\n    write: {{ PUT: \"/{{key}}\", body: \"{{value}}\" }}\n\
-                 tests: [{{ name: kill, workload: set }}]"
-            )
-        };
-        let recorded = from_yaml("plan.yaml", &suite("PANIC"), &kinds).unwrap();
+        let suite = "suite: s\ntarget: store\ntests: [{ name: weak, workload: set, target: { set: { profile: async } } }]";
+        let mut recorded = from_yaml("s.yaml", suite, &kinds).unwrap();
+        recorded.id = recorded.id.with_role(RunRole::Final(2));
 
-        let target = current(&suite("FATAL"), &[]).update(&recorded, &kinds).target;
-        assert_eq!(target.kind_in(&kinds).unwrap().launch.crash, ["FATAL", "PANIC"]);
+        let target = current(suite, &[]).update(&recorded, &kinds).target;
+        assert_eq!(target.all_settings()["profile"], "async");
     }
 
     #[test]

@@ -7,26 +7,26 @@
 //! A listed fault that never started stays as planned, so that a replay cannot pass by testing less
 //! than the suite says.
 //!
-//! A `proof` replays a failure on the suite's `current` target, and ends with a `regression` test.
+//! A `proof` replays a failure on the suite's `current` target, unless that target is `weakening` the check
+//! that failed. It ends with a `regression` test.
 
 mod by_role;
 mod current;
-mod evidence;
 mod proof;
 mod recorded;
 mod regression;
+mod weakening;
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::{rate, schedule};
-use splitbrain_record::{FaultId, RunRecord, Symptom};
+use splitbrain_record::{FaultId, Numbered, Rerun, RunRecord, Symptom};
 use splitbrain_reports::text::ReplayedFault;
 
 pub use current::{CurrentSuite, PROGRAM, build_with, is_same_target};
-pub use proof::{OriginalFailure, Proof};
+pub use proof::Proof;
 pub use recorded::RecordedRun;
 
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_runner::batch::selection::numbered_names;
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::suite::plan::PlannedRun;
 
@@ -64,20 +64,17 @@ impl ReplayPlan {
     /// operations and the choice of follower, but not the fault times.
     pub fn runs(&self, times: u32, fresh: bool, symptom: &Symptom) -> Vec<PlannedRun> {
         let mut plan = self.plan.clone();
-        let mut names = vec![plan.name.clone()];
-        if times > 1 {
-            names = numbered_names(&plan.name, times).collect();
-            // We only measure the failure rate, so a run can stop as soon as the anomaly is proven.
-            if let Symptom::Anomaly(kind) = symptom {
-                plan.stop = plan.stop.for_repetition(*kind);
-            }
+        // We only measure the failure rate, so a run can stop as soon as the anomaly is proven.
+        if let Some(kind) = symptom.anomaly().filter(|_| times > 1) {
+            plan.stop = plan.stop.for_repetition(kind);
         }
 
-        let run = |name: String| {
-            let seed = if fresh { plan.seed.child(&name) } else { plan.seed };
-            PlannedRun { name, seed, ..plan.clone() }
+        let run = |number: Option<Numbered>| {
+            let id = plan.id.with_replay(number.map(Rerun::Sample).or(plan.id.replay));
+            let seed = if fresh { plan.seed.child(&id.to_string()) } else { plan.seed };
+            PlannedRun { id, seed, ..plan.clone() }
         };
-        names.into_iter().map(run).collect()
+        Numbered::all(times).map(run).collect()
     }
 
     /// Pairs each fault's timing in the recorded run with its timing in the finished `replay`.

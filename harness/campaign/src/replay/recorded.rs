@@ -20,7 +20,7 @@ use splitbrain_runner::images;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::KnownTargets;
 
-use crate::from_yaml;
+use crate::{from_yaml, results};
 
 /// A run that an earlier command recorded.
 #[derive(Clone, Debug)]
@@ -31,8 +31,7 @@ pub struct RecordedRun {
     pub plan: PlannedRun,
     /// Each fault's times and victims, from `events.jsonl`. Empty if that file is missing.
     pub faults: BTreeMap<FaultId, FaultTiming>,
-    /// The run's entry in the suite summary, or `None` if the run directory was copied without the
-    /// summary.
+    /// The run's result, from its suite's summary or else from its files. `None` if it has neither.
     pub record: Option<RunRecord>,
     /// The summary of the run's suite, without its runs.
     pub suite: Option<SuiteRecord>,
@@ -59,7 +58,7 @@ impl RecordedRun {
         let SavedPlan { yaml, mut notes } = SavedPlan::read(&directory)?;
         let imaging =
             images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
-        let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
+        let mut plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
         for Missing { path, reason } in directory.missing_files() {
             notes.push(format!(
                 "{path} was left out of the archive, because {reason}; a replay doesn't need it"
@@ -72,9 +71,13 @@ impl RecordedRun {
             saved.lines().map_while(|line| line.strip_prefix("# ")).map(String::from).collect();
 
         let parent = directory.path().parent().and_then(SuiteDirectory::open);
-        let mut suite = parent.map(|parent| parent.read_summary()).transpose()?;
+        let mut suite = parent.map(|parent| results::read_summary(&parent)).transpose()?;
         let mut runs = suite.iter_mut().flat_map(|suite| std::mem::take(&mut suite.runs));
-        let record = runs.find(|run| run.name == plan.name);
+        let saved = runs.find(|run| directory.path().ends_with(&run.directory));
+        let record = saved.or_else(|| Some(results::rejudge(directory.path(), &|_| {}).ok()??.0));
+        if let Some(record) = &record {
+            plan.id = record.id.with_replay(record.id.replay);
+        }
 
         let faults = schedule::fault_timings(&events);
         Ok(RecordedRun { directory, plan, faults, record, suite, header, notes })
@@ -118,9 +121,9 @@ fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
 
 /// Returns the suite's run named `only` or, without a name, the suite's single run.
 fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecord> {
-    let runs = suite.read_summary()?.runs;
+    let runs = results::read_summary(suite)?.runs;
     let selected = match (only, &runs[..]) {
-        (Some(name), runs) => runs.iter().find(|run| run.name == name),
+        (Some(name), runs) => runs.iter().find(|run| run.name == name || run.title() == name),
         (None, [run]) => Some(run),
         (None, _) => None,
     };
@@ -153,15 +156,17 @@ fn suggest_runs(runs: &[RunRecord]) -> String {
     format!("choose one with --only: {}", all.join(", "))
 }
 
-/// Follows a symlink in the last or second-to-last path component. Reports name the recorded run by
-/// its path, and `latest` will soon point elsewhere.
+/// Follows a symlink in the last two path components. Reports name the recorded run by its path, and `latest`
+/// will soon point elsewhere.
 fn resolve_latest(path: &Path) -> PathBuf {
-    let follow = |path: &Path| {
-        let target = fs::read_link(path).ok()?;
-        Some(path.parent().unwrap_or(Path::new("")).join(target))
+    let follow = |path: &Path| match fs::read_link(path) {
+        Ok(target) => path.with_file_name(target),
+        Err(_) => path.to_path_buf(),
     };
-    let in_parent = || Some(follow(path.parent()?)?.join(path.file_name()?));
-    follow(path).or_else(in_parent).unwrap_or_else(|| path.to_path_buf())
+    match path.parent().zip(path.file_name()) {
+        Some((parent, name)) => follow(&follow(parent).join(name)),
+        None => path.to_path_buf(),
+    }
 }
 
 #[cfg(test)]

@@ -57,7 +57,7 @@ impl CurrentSuite {
 
     /// Returns the plan as a test, without what it would inherit from the suite.
     fn own_keys(&self, plan: &PlannedRun) -> Run {
-        let mut test = plan.to_suite(&plan.name).tests.swap_remove(0);
+        let mut test = plan.to_suite(&plan.name()).tests.swap_remove(0);
         if self.is_editable {
             let Defaults { clients, rate, duration, timeout, checks } = &self.suite.defaults;
             test.clients.take_if(|own| own == clients);
@@ -71,14 +71,14 @@ impl CurrentSuite {
             test.checks = test.checks.into_iter().filter(is_own).collect();
         }
 
-        let base = format!("{}-regression", plan.name.replace('.', "-"));
+        let base = format!("{}-regression", plan.name().replace('.', "-"));
         let mut names =
             std::iter::once(base.clone()).chain((2..).map(|number| format!("{base}-{number}")));
         let name = names.find(|name| self.suite.tests.iter().all(|other| other.name != *name));
         Run {
             name: name.expect("the names never end"),
             target: None,
-            known: self.test_for(&plan.name).map(|own| own.known.clone()).unwrap_or_default(),
+            known: self.test_for(&plan.id).map(|own| own.known.clone()).unwrap_or_default(),
             expect: Expect::Pass,
             may_break: Vec::new(),
             control: None,
@@ -202,7 +202,7 @@ tests:
             let after = current(&format!("{text}{test}"), &[]).suite;
             assert_eq!(after.has_standard_tests(), before.suite.has_standard_tests());
             let pasted = plan::expand(&after, &kinds, Seed(1), None).unwrap().pop().unwrap();
-            assert_eq!(PlannedRun { name: recorded.name.clone(), ..pasted }, recorded);
+            assert_eq!(PlannedRun { id: recorded.id.clone(), ..pasted }, recorded);
         }
     }
 

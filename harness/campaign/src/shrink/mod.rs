@@ -22,7 +22,7 @@ use anyhow::bail;
 use splitbrain_config::usage::usage;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{Diagnostic, FaultId, Symptom, page};
+use splitbrain_record::{Candidate, Diagnostic, FaultId, RunRole, Symptom, page};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 use splitbrain_results::directory::{self, RunDirectory};
 use splitbrain_runner::suite;
@@ -117,8 +117,8 @@ impl RecordedFailure {
             Symptom::Anything => {
                 let path = page::quoted(&recorded.directory.path().to_string_lossy());
                 let message = format!(
-                    "{path} did not fail, or its suite's summary is missing: expected an anomaly \
-                     or a failed gate"
+                    "{path} did not fail, or its history is missing: expected an anomaly or a \
+                     failed gate"
                 );
                 let help = format!("repeat the run until it fails: splitbrain replay {path} -n 10");
                 return Err(usage(Diagnostic::new(message, help)));
@@ -129,7 +129,7 @@ impl RecordedFailure {
 
     /// Returns the header for the campaign log.
     pub fn header(&self) -> Header {
-        let subject = format!("shrinking {}", self.plan.name);
+        let subject = format!("shrinking {}", self.plan.id);
         Header::new(Kind::Shrink, subject, fingerprint(&to_yaml(&self.plan)), self.plan.seed)
     }
 
@@ -210,7 +210,7 @@ impl Shrinker<'_, '_> {
                     accepted.push(*failing);
                 }
                 Tested::Holds => {}
-                Tested::CutShort if self.campaign.batch.pool.signals.is_interrupted() => {
+                Tested::CutShort if self.campaign.batch.is_interrupted() => {
                     return Ok(End::Interrupted);
                 }
                 Tested::CutShort => return Ok(End::OutOfTime),
@@ -230,7 +230,7 @@ impl Shrinker<'_, '_> {
     ) -> anyhow::Result<Outcome> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
 
-        let code = self.campaign.batch.pool.signals.exit_code(ExitCode::Pass);
+        let code = self.campaign.batch.executor.signals().exit_code(ExitCode::Pass);
         let reason = if code != ExitCode::Pass {
             code.meaning()
         } else if confirmed.is_some() {
@@ -256,7 +256,7 @@ impl Shrinker<'_, '_> {
             ended: end.describe(),
             steps: self.steps,
             runs: self.campaign.log.trials.len() as u64,
-            took: micros(self.campaign.batch.began.elapsed()),
+            took: micros(self.campaign.elapsed()),
             recorded_faults: original.faults.len(),
             faults: best.faults.iter().map(describe_fault).collect(),
             before,
@@ -272,7 +272,7 @@ impl Shrinker<'_, '_> {
         let mut enough =
             |share: HitRate, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
         let FailureSample { failures, example, given_up, .. } =
-            self.sample("recorded", &self.failure.plan, self.budget, &mut enough)?;
+            self.sample(Candidate::Recorded, &self.failure.plan, self.budget, &mut enough)?;
         if let Some(why) = given_up {
             bail!("every run of the recorded plan was undecided: {why}");
         }
@@ -298,14 +298,14 @@ impl Shrinker<'_, '_> {
             decision = test.observe(failed);
             decision.is_some()
         };
-        let sample = self.sample(&format!("step-{number}"), plan, deadline, &mut is_decided)?;
+        let sample = self.sample(Candidate::Step(number), plan, deadline, &mut is_decided)?;
 
         (self.progress)(Progress::Step(ShrinkStep {
             number,
             faults,
             fails: decision,
             failures: sample.failures,
-            elapsed: micros(self.campaign.batch.began.elapsed()),
+            elapsed: micros(self.campaign.elapsed()),
         }));
 
         let tested =
@@ -323,9 +323,9 @@ impl Shrinker<'_, '_> {
     /// again, we accepted it by mistake, so we try the previous plan.
     fn confirm(&mut self, mut accepted: Vec<FailingPlan>) -> anyhow::Result<Option<FailingPlan>> {
         while let Some(mut best) = accepted.pop() {
-            let label = format!("result-{}", accepted.len() + 1);
+            let candidate = Candidate::Result(accepted.len() as u64 + 1);
             let FailureSample { failures, example, .. } =
-                self.sample(&label, &best.plan, self.budget, &mut |share, _| {
+                self.sample(candidate, &best.plan, self.budget, &mut |share, _| {
                     share.of >= RESULT_RUNS
                 })?;
             if failures.of > 0 && failures.hits == 0 {
@@ -347,12 +347,12 @@ impl Shrinker<'_, '_> {
 
     fn sample(
         &mut self,
-        label: &str,
+        candidate: Candidate,
         plan: &PlannedRun,
         deadline: Duration,
         enough: &mut dyn FnMut(HitRate, bool) -> bool,
     ) -> anyhow::Result<FailureSample> {
-        let plan = PlannedRun { name: label.to_string(), ..plan.clone() };
+        let plan = PlannedRun { id: plan.id.with_role(RunRole::Shrunk(candidate)), ..plan.clone() };
         sample::take(self.campaign, plan, &self.failure.symptom, deadline, enough)
     }
 
@@ -373,7 +373,7 @@ impl Shrinker<'_, '_> {
         ];
 
         let path = self.campaign.batch.directory.path().join("shrunk.yaml");
-        let suite = plan.to_suite(&format!("{}-shrunk", plan.name));
+        let suite = plan.to_suite(&format!("{}-shrunk", plan.id));
         directory::write(&path, splitbrain_results::plan::to_text(&suite, &header))?;
         Ok(path.display().to_string())
     }

@@ -4,7 +4,7 @@
 //! For example, if the original plan always fails, we accept a candidate after one
 //! failure, and reject it after two passes. Ruling out a failure rate of 25% takes about ten runs.
 
-use crate::sequential_test::SequentialTest;
+use splitbrain_judge::measure::sequential_test::SequentialTest;
 
 /// A smaller plan must reach this fraction of the original failure rate. With 1, we would reject a
 /// plan as good as the original half the time.

@@ -10,7 +10,6 @@ use splitbrain_record::{RunResult, Symptom};
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_runner::suite::plan::PlannedRun;
 
-use crate::campaign::log::Log;
 use crate::campaign::trial::Trial;
 use crate::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::{fingerprint, to_yaml};
@@ -40,10 +39,16 @@ pub(super) fn take(
 ) -> anyhow::Result<FailureSample> {
     let id = fingerprint(&to_yaml(&plan));
     let proposal = Proposal { plan, parts: vec![id.clone()] };
-    let mut sampler = Sampler { proposal, symptom, is_enough, sample: FailureSample::default() };
+    let mut sampler = Sampler {
+        proposal,
+        symptom,
+        is_enough,
+        sample: FailureSample::default(),
+        next: Next::Continue,
+    };
 
     for trial in campaign.log.trials.iter().filter(|trial| trial.has_part(&id)) {
-        if sampler.observe(campaign, trial)? == Next::Stop {
+        if sampler.count(campaign, trial) == Next::Stop {
             return Ok(sampler.sample);
         }
     }
@@ -57,14 +62,16 @@ struct Sampler<'a> {
     symptom: &'a Symptom,
     is_enough: &'a mut dyn FnMut(HitRate, bool) -> bool,
     sample: FailureSample,
+    /// Once we have enough, a run that was still in progress must not change the sample.
+    next: Next,
 }
 
 impl Strategy for Sampler<'_> {
-    fn propose(&mut self, _campaign: &Campaign<'_>) -> Option<Proposal> {
-        Some(self.proposal.clone())
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        Some(campaign.again(&self.proposal))
     }
 
-    fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
+    fn assess(&mut self, _campaign: &Campaign<'_>, run: &mut FinishedRun) -> Files {
         // If a plan has become too small to test anything, we count it as no longer failing.
         run.trial.result = match rate::was_observed(self.symptom, &run.record) {
             Some(true) => RunResult::Fail,
@@ -73,16 +80,25 @@ impl Strategy for Sampler<'_> {
         };
 
         let is_example = run.trial.result == RunResult::Fail && self.sample.example.is_none();
-        if is_example { Files::Keep } else { Files::Remove }
+        if is_example && self.next == Next::Continue { Files::Keep } else { Files::Remove }
     }
 
-    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+    fn observe(&mut self, campaign: &mut Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+        if self.next == Next::Continue {
+            self.next = self.count(campaign, trial);
+        }
+        Ok(self.next)
+    }
+}
+
+impl Sampler<'_> {
+    fn count(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> Next {
         let sample = &mut self.sample;
         if trial.result == RunResult::Undecided {
             sample.undecided_in_a_row += 1;
             sample.given_up =
                 (sample.undecided_in_a_row >= UNDECIDED_MAX).then(|| trial.why.clone());
-            return Ok(if sample.given_up.is_some() { Next::Stop } else { Next::Continue });
+            return if sample.given_up.is_some() { Next::Stop } else { Next::Continue };
         }
 
         let directory = campaign.runs.run(&trial.name);
@@ -93,6 +109,6 @@ impl Strategy for Sampler<'_> {
         let has_failed = trial.result == RunResult::Fail;
         sample.undecided_in_a_row = 0;
         sample.failures.add(has_failed);
-        Ok(if (self.is_enough)(sample.failures, has_failed) { Next::Stop } else { Next::Continue })
+        if (self.is_enough)(sample.failures, has_failed) { Next::Stop } else { Next::Continue }
     }
 }

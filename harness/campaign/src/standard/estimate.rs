@@ -26,6 +26,8 @@ const LONG: Duration = Duration::from_secs(180);
 /// Where a test stands under a budget.
 #[derive(Clone, Copy)]
 pub(crate) struct Priority {
+    /// Whether it runs under any budget.
+    pub is_essential: bool,
     /// The lowest rank starts first.
     pub rank: usize,
     /// About how long its load takes.
@@ -39,7 +41,8 @@ impl Priority {
         let (fixed, failovers) =
             cost.map_or((LOAD, FAILOVERS), |cost| (cost.takes.duration(), cost.failovers));
         let load = fixed + failovers * failover.unwrap_or(FAILOVER_ASSUMED);
-        Priority { rank: rank.unwrap_or(BY_VALUE.len()), load }
+        let is_essential = test.measures.is_some() || cost.is_some_and(|cost| cost.always);
+        Priority { is_essential, rank: rank.unwrap_or(BY_VALUE.len()), load }
     }
 }
 

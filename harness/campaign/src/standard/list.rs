@@ -52,6 +52,9 @@ pub(super) struct Cost {
     pub test: String,
     pub takes: Time,
     pub failovers: u32,
+    /// Whether the test runs under any budget.
+    #[serde(default)]
+    pub always: bool,
 }
 
 /// A standard test's template. `tests.yaml` explains the keys.
@@ -123,11 +126,6 @@ pub(crate) struct Instance {
 }
 
 impl Instance {
-    /// Returns the test without faults.
-    pub(crate) fn baseline() -> Instance {
-        Instance { template: &TESTS[0], victim: None }
-    }
-
     /// Returns a name such as `pause` or `db-outage`.
     pub(super) fn name(&self) -> String {
         match &self.victim {

@@ -9,48 +9,61 @@
 //! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `coverage` spreads the
 //! workloads over them. `survey` decides which are due, and `selection` which of those this machine
 //! runs. `reuse` lets earlier measurements stand in for the first tests. [`StandardSuite`] hands the
-//! tests to a suite's campaign. A search opens with the same tests.
+//! tests to a suite's schedule, which a search runs too; see `for_search`.
 
 mod coverage;
 mod estimate;
 mod fit;
+mod for_search;
 pub(crate) mod list;
 mod reuse;
-pub(crate) mod selection;
+mod selection;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 mod transition;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, Diagnostic, RunRecord, StandardScope, SuitePlan, Untested, Waiver};
-use splitbrain_runner::batch::selection::{Globs, Part, numbered_names};
+use splitbrain_record::{
+    Cause, Diagnostic, Numbered, RunId, RunRecord, RunRole, StandardScope, SuitePlan, TestId,
+    Untested, Waiver,
+};
+use splitbrain_runner::batch::selection::{Globs, Part};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
 use self::coverage::Coverage;
 pub(crate) use self::estimate::{Estimate, Priority};
+pub(crate) use self::for_search::Measured;
 use self::list::{Instance, Measurement, TESTS, Test, instances};
 use self::selection::Selection;
-use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
+use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_id};
+use super::campaign::Proposal;
 use super::plans::calibration::Failover;
-use super::plans::catalog::Catalog;
+use super::plans::catalog::{Catalog, size_name};
 use super::plans::space::Space;
 use super::subject::{PROGRESS, Subject, Variant};
 
 /// The failover time that we assume in order to print the suite without running it.
 pub const FAILOVER_ASSUMED: Time = Time::from_secs(1);
 
+/// The first of a standard test's parts, in place of a search's shape.
+pub(crate) const STANDARD: &str = "standard";
+
 /// The standard suite for one target.
+#[derive(Clone)]
 pub struct StandardSuite {
     space: Space,
     selection: Selection,
+    extent: Extent,
+    /// The failover time that the user gave.
+    failover: Option<Time>,
     /// How many times each test runs.
     repeat: u32,
     /// The earlier outcomes that stand in for measuring tests.
@@ -59,18 +72,26 @@ pub struct StandardSuite {
     assumed: OnceLock<Vec<Survey>>,
 }
 
-/// The tests that can start, including those that are in progress.
+/// How much of the suite a command needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Whole,
+    /// A search tests crash images in its own way.
+    WithoutImages,
+    /// A search with `--focus` only needs a failover time.
+    Failover,
+}
+
+/// The tests that we can plan so far, including those that have started or ended.
 #[derive(Default)]
 pub(crate) struct Due {
-    pub tests: Vec<PlannedRun>,
+    pub tests: Vec<(Proposal, Priority)>,
     pub images: Vec<ImagePlan>,
-    /// The tests' priorities, by name.
-    pub priorities: BTreeMap<String, Priority>,
 }
 
 /// One guarantee's test of crash images.
 pub(crate) struct ImagePlan {
-    pub name: String,
+    pub id: RunId,
     pub subject: Subject,
     pub time: Option<Time>,
 }
@@ -96,6 +117,8 @@ impl StandardSuite {
         let suite = StandardSuite {
             space,
             selection,
+            extent: Extent::Whole,
+            failover: None,
             repeat,
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
@@ -115,10 +138,14 @@ impl StandardSuite {
 
     /// Returns the names of all tests that the suite may have.
     pub fn names(&self) -> Vec<String> {
+        self.ids().map(|test| test.to_string()).collect()
+    }
+
+    fn ids(&self) -> impl Iterator<Item = TestId> {
         let subject = &self.space.subject;
-        let names =
-            |variant| instances(variant).map(move |test| test_name(subject, variant, &test));
-        subject.variants.iter().flat_map(names).collect()
+        let ids =
+            move |variant| instances(variant).map(move |test| test_id(subject, variant, &test));
+        subject.variants.iter().flat_map(ids)
     }
 
     /// Checks that none of the user's own tests has the name of a standard test.
@@ -156,49 +183,65 @@ impl StandardSuite {
         all
     }
 
-    /// Returns the tests that the `finished` runs allow, apart from those that have ended. There are
-    /// none once the suite is complete, or its baseline did not pass.
-    pub(crate) fn due(&self, finished: &[RunRecord], seed: Seed) -> Due {
-        let outcomes = self.outcomes(finished);
+    /// Returns the tests that these `outcomes` allow. A baseline that did not pass allows no others.
+    pub(crate) fn due(&self, outcomes: &Outcomes, seed: Seed) -> Due {
         let subject = &self.space.subject;
 
         let mut due = Due::default();
-        for (variant, survey) in subject.variants.iter().zip(self.surveys(&outcomes, None)) {
+        for (variant, survey) in self.needed_surveys(outcomes) {
             let is_due = |template: &Test, name: &str| {
-                !outcomes.contains_key(name)
+                !self.reused.contains_key(name)
                     && self.selection.includes(subject, variant, template, name)
+                    && self.extent.includes(template)
             };
             let failover = survey.failover.and_then(Failover::time).map(Time::duration);
             for test in survey.tests.iter().filter(|test| is_due(test.template, &test.run.name)) {
-                for name in self.run_names(&test.run.name) {
-                    due.priorities.insert(name.clone(), Priority::new(test.template, failover));
-                    due.tests.push(test.plan(&self.space, name, seed));
-                }
+                let priority = Priority::new(test.template, failover);
+                let plan = |id| (test.plan(&self.space, variant, id, seed), priority);
+                due.tests.extend(self.run_ids(&test.id).into_iter().map(plan));
             }
 
             let Some(template) = survey.images else { continue };
-            let name = test_name(subject, variant, &Instance { template, victim: None });
-            if is_due(template, &name) {
-                due.images.extend(self.image_plans(&name, template, variant));
+            let test = test_id(subject, variant, &Instance { template, victim: None });
+            if is_due(template, &test.to_string()) {
+                due.images.extend(self.image_plans(&test, template, variant));
             }
         }
         due
     }
 
-    /// Plans each repetition of the test of crash images named `test`.
-    fn image_plans(&self, test: &str, template: &Test, variant: &Variant) -> Vec<ImagePlan> {
+    /// Plans each repetition of a test of crash images.
+    fn image_plans(&self, test: &TestId, template: &Test, variant: &Variant) -> Vec<ImagePlan> {
         let subject = &self.space.subject;
-        let mut variant = variant.clone();
-        subject.add_known_bugs(test, &mut variant.base);
-
-        let plan =
-            |name| ImagePlan { name, subject: subject.with_only(&variant), time: template.images };
-        self.run_names(test).into_iter().map(plan).collect()
+        let plan = |id: RunId| {
+            let mut variant = variant.clone();
+            subject.assign(id.clone(), &mut variant.base);
+            ImagePlan { id, subject: subject.with_only(&variant), time: template.images }
+        };
+        self.run_ids(test).into_iter().map(plan).collect()
     }
 
     /// Returns the names of all runs that the suite may have, in order.
     pub(crate) fn all_runs(&self) -> Vec<String> {
-        self.names().iter().flat_map(|test| self.run_names(test)).collect()
+        self.ids().flat_map(|test| self.run_ids(&test)).map(|id| id.to_string()).collect()
+    }
+
+    /// Returns the tests that will probably run under any budget once the failover is measured, with their
+    /// loads.
+    pub(crate) fn essential_later(&self, outcomes: &Outcomes) -> Vec<(String, Duration)> {
+        let mut later = Vec::new();
+        for (survey, assumed) in self.surveys(outcomes, None).iter().zip(self.assumed_surveys()) {
+            if survey.failover.is_some() || survey.scope.stopped_by.is_some() {
+                continue;
+            }
+            for test in assumed.tests.iter().filter(|test| test.template.measures.is_none()) {
+                let Priority { is_essential, load, .. } = Priority::new(test.template, None);
+                if is_essential && self.selection.only.matches(&test.run.name) {
+                    later.push((test.run.name.clone(), load));
+                }
+            }
+        }
+        later
     }
 
     /// Estimates how long the remaining tests will take, if `clusters` run at a time, and each needs
@@ -216,9 +259,9 @@ impl StandardSuite {
 
         let failover = surveys.iter().filter_map(|survey| survey.failover?.time()).max();
         let mut runs = self.possible_runs();
-        runs.retain(|name| {
-            self.selection.is_in_part(&self.space.subject, name)
-                && finished.iter().all(|run| run.name != *name)
+        runs.retain(|id| {
+            self.selection.is_in_part(&self.space.subject, &id.test.to_string())
+                && finished.iter().all(|run| !stands_for(run, id))
         });
         let failover = failover.map(Time::duration);
         Some(Estimate { tests: runs.len(), overhead, failover, clusters })
@@ -230,32 +273,32 @@ impl StandardSuite {
     pub(crate) fn conclude(
         &self,
         finished: &[RunRecord],
-        without_images: &[Untested],
+        without_images: &[(TestId, Untested)],
         waived: &[Waiver],
         plan: &mut SuitePlan,
     ) {
-        let outcomes = self.outcomes(finished);
-        for survey in self.surveys(&outcomes, None) {
+        for survey in self.surveys(&self.outcomes(finished), None) {
             let mut scope = self.scope(survey, finished);
-            let prefix = prefix(&scope);
-            scope.untested.extend(
-                without_images.iter().filter(|test| test.name.starts_with(&prefix)).cloned(),
-            );
+            let is_own = |test: &TestId| test.is_standard && test.guarantee == scope.guarantee;
+            let has_runs = finished.iter().any(|run| is_own(&run.id.test));
+            let without_images = without_images.iter().filter(|(test, _)| is_own(test));
+            let without_images: Vec<_> = without_images.map(|(_, why)| why.clone()).collect();
+            scope.untested.extend(without_images);
 
             let needed = scope.untested.iter().filter_map(|untested| untested.obstacle.waiver());
             for waiver in needed.filter(|waiver| !waived.contains(waiver)) {
                 plan.add_gap(Cause::FaultMissed, waiver.request());
             }
-            if finished.iter().any(|run| run.name.starts_with(&prefix)) {
+            if has_runs {
                 plan.standard.push(scope);
             }
         }
 
         // The baseline alone is only enough if the user asked for nothing else.
-        let selected = self.names().into_iter().filter(|name| self.selection.only.matches(name));
-        let with_faults: Vec<String> =
-            selected.filter(|name| !name.ends_with(&TESTS[0].name)).collect();
-        if !with_faults.is_empty() && !with_faults.iter().any(|name| outcomes.contains_key(name)) {
+        let mut with_faults: Vec<TestId> = self.ids().filter(|test| !is_baseline(test)).collect();
+        with_faults.retain(|test| self.selection.only.matches(&test.to_string()));
+        let has_run = |test: &TestId| finished.iter().any(|run| run.id.test == *test);
+        if !with_faults.is_empty() && !with_faults.iter().any(has_run) {
             plan.add_gap(Cause::FaultMissed, "none of the selected faults could be tested");
         }
     }
@@ -265,10 +308,7 @@ impl StandardSuite {
         let Survey { mut scope, tests, .. } = survey;
         self.retain_selected(&mut scope);
 
-        let has_run = |test: &&ReadyTest| {
-            let names = self.run_names(&test.run.name);
-            finished.iter().any(|run| names.contains(&run.name))
-        };
+        let has_run = |test: &&ReadyTest| finished.iter().any(|run| run.id.test == test.id);
         let mut coverage = Coverage::default();
         tests.iter().filter(has_run).for_each(|test| coverage.add(&test.run));
         let used = coverage.names();
@@ -284,22 +324,6 @@ impl StandardSuite {
         scope
     }
 
-    /// Returns the selected runs that fit the store, as far as we know, but have not `finished`.
-    pub(crate) fn remaining_runs(&self, finished: &[RunRecord]) -> Vec<String> {
-        let surveys = self.surveys(&self.outcomes(finished), None);
-        let mut runs = Vec::new();
-        for (survey, assumed) in surveys.iter().zip(self.assumed_surveys()) {
-            let known = if survey.failover.is_some() { survey } else { assumed };
-            let selected =
-                known.scope.tests.iter().filter(|test| self.selection.only.matches(test));
-            if survey.scope.stopped_by.is_none() {
-                runs.extend(selected.flat_map(|test| self.run_names(test)));
-            }
-        }
-        runs.retain(|name| finished.iter().all(|run| run.name != *name));
-        runs
-    }
-
     /// Returns what a run measured.
     pub(crate) fn outcome(&self, run: &RunRecord) -> Outcome {
         Outcome::new(run, &self.space.subject)
@@ -310,21 +334,26 @@ impl StandardSuite {
         self.space.subject.fingerprint(&format!("{:?} {}", self.selection.only, self.repeat))
     }
 
-    /// Returns the names of the selected runs in all parts, if the store uses every resource.
-    pub(crate) fn possible_runs(&self) -> Vec<String> {
-        let tests = self.assumed_surveys().iter().flat_map(|survey| &survey.scope.tests);
-        tests
-            .filter(|test| self.selection.only.matches(test))
-            .flat_map(|test| self.run_names(test))
-            .collect()
+    /// Returns the selected runs in all parts, if the store uses every resource.
+    pub(crate) fn possible_runs(&self) -> Vec<RunId> {
+        let possible: Vec<&String> =
+            self.assumed_surveys().iter().flat_map(|survey| &survey.scope.tests).collect();
+        let is_possible =
+            |name: String| possible.contains(&&name) && self.selection.only.matches(&name);
+        let tests = self.ids().filter(|test| is_possible(test.to_string()));
+        tests.flat_map(|test| self.run_ids(&test)).collect()
     }
 
     /// Drops the untested items that `only` does not select.
     fn retain_selected(&self, scope: &mut StandardScope) {
-        let prefix = prefix(scope);
-        scope
-            .untested
-            .retain(|untested| self.selection.only.matches(&format!("{prefix}{}", untested.name)));
+        scope.untested.retain(|Untested { name, .. }| {
+            let test = TestId {
+                guarantee: scope.guarantee.clone(),
+                name: name.clone(),
+                is_standard: true,
+            };
+            self.selection.only.matches(&test.to_string())
+        });
     }
 
     fn assumed_surveys(&self) -> &[Survey] {
@@ -335,55 +364,78 @@ impl StandardSuite {
     }
 
     fn surveys(&self, outcomes: &Outcomes, failover: Option<Time>) -> Vec<Survey> {
+        let failover = failover.or(self.failover);
         let variants = self.space.subject.variants.iter();
         variants.map(|variant| Survey::new(&self.space, variant, outcomes, failover)).collect()
     }
 
     /// Returns each finished test's outcome. A repeated test must have finished all its runs, and
     /// the worst one counts.
-    fn outcomes(&self, finished: &[RunRecord]) -> Outcomes {
-        let outcome = |test: String| {
-            let names = self.run_names(&test);
-            let runs = finished.iter().filter(|run| names.contains(&run.name));
-            if runs.clone().count() < names.len() {
-                return None;
-            }
-            Some((test, self.outcome(runs.max_by_key(|run| run.result)?)))
+    pub(crate) fn outcomes(&self, finished: &[RunRecord]) -> Outcomes {
+        let outcome = |test: TestId| {
+            let run_for = |id| finished.iter().find(|run| stands_for(run, &id));
+            let runs: Option<Vec<&RunRecord>> =
+                self.run_ids(&test).into_iter().map(run_for).collect();
+            Some((test.to_string(), self.outcome(runs?.into_iter().max_by_key(|run| run.result)?)))
         };
         let mut outcomes = self.reused.clone();
-        outcomes.extend(self.names().into_iter().filter_map(outcome));
+        outcomes.extend(self.ids().filter_map(outcome));
         outcomes
     }
 
-    /// Returns the names of a test's runs. A test that only measures for others runs once, and so
-    /// does the baseline, unless `--only` names it.
-    fn run_names(&self, test: &str) -> Vec<String> {
+    /// Returns a test's runs. A test that only measures for others runs once, and so does the baseline, unless
+    /// `--only` names it.
+    fn run_ids(&self, test: &TestId) -> Vec<RunId> {
         let only = &self.selection.only;
-        let is_baseline = test.ends_with(&TESTS[0].name);
         let selects_all = only.matches("");
-        if self.repeat == 1 || !only.matches(test) || (is_baseline && selects_all) {
-            return vec![test.to_string()];
-        }
-        numbered_names(test, self.repeat).collect()
+        let runs_once = !only.matches(&test.to_string()) || (is_baseline(test) && selects_all);
+        let repetitions = Numbered::all(if runs_once { 1 } else { self.repeat });
+        repetitions.map(|repetition| RunId { repetition, ..RunId::new(test.clone()) }).collect()
     }
 }
 
-/// Returns the start of all test names for a guarantee.
-fn prefix(scope: &StandardScope) -> String {
-    scope.guarantee.as_ref().map(|name| format!("{name}.")).unwrap_or_default()
+impl Extent {
+    fn includes(self, test: &Test) -> bool {
+        match self {
+            Extent::Whole => true,
+            Extent::WithoutImages => test.images.is_none(),
+            Extent::Failover => matches!(test.measures, Some(Measurement::Failover(_))),
+        }
+    }
+}
+
+fn is_baseline(test: &TestId) -> bool {
+    test.name == TESTS[0].name
+}
+
+/// Returns whether `run` has the result for `id`, which is one repetition of a standard test.
+pub(crate) fn stands_for(run: &RunRecord, id: &RunId) -> bool {
+    (&run.id.test, run.id.repetition, run.id.replay) == (&id.test, id.repetition, None)
+        && (run.id.role == RunRole::Test || run.crash_images.is_some())
 }
 
 impl ReadyTest {
-    /// Plans one run of this test, whose own seed derives from `seed` and `name`.
-    pub(crate) fn plan(&self, space: &Space, name: String, seed: Seed) -> PlannedRun {
-        let seed = Some(seed.child(&name));
+    /// Plans one run of this test, whose own seed derives from `seed` and the run's name.
+    fn plan(&self, space: &Space, variant: &Variant, id: RunId, seed: Seed) -> Proposal {
+        let seed = Some(seed.child(&id.to_string()));
         let plan = space.plan(Run { name: self.template.name.clone(), seed, ..self.run.clone() });
-        let mut plan = plan.expect("the test was validated");
-        space.subject.add_known_bugs(&self.run.name, &mut plan);
-        PlannedRun { name, observes: self.observes, ..plan }
+        let mut plan =
+            PlannedRun { observes: self.observes, ..plan.expect("the test was validated") };
+        space.subject.assign(id, &mut plan);
+
+        let load =
+            if space.subject.given.is_suite { self.run.workload.name() } else { "all-workloads" };
+        let mut parts = vec![STANDARD.to_string()];
+        parts.extend(self.template.names().cloned());
+        parts.extend([
+            variant.name.clone(),
+            load.to_string(),
+            size_name(variant.base.target.nodes),
+        ]);
+        Proposal { plan, parts }
     }
 
-    pub(crate) fn is_baseline(&self) -> bool {
+    fn is_baseline(&self) -> bool {
         self.template.measures == Some(Measurement::Baseline)
     }
 }

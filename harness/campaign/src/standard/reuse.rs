@@ -4,19 +4,19 @@
 //! measurements, or if they ruled out a part of a selected test. They have *proved wrong* for a test
 //! if the new ones give it another plan, and that test then runs again. For example, if `pause`
 //! passed with a failover time of 500 ms, but writes stopped for 2 s, we measure again. If a failover
-//! now takes 3 s, the pause was too short to cause one.
+//! now takes 3 s, the pause was too short to cause one. A failure stands, whatever its plan was.
 
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    CheckName, FaultRecord, Resources, RunRecord, RunResult, Untested, Use, WaitResult,
+    FaultRecord, Resources, RunRecord, RunResult, RunRole, TestId, Untested, Use, WaitResult,
 };
 use splitbrain_runner::suite::Run;
 
 use super::list::instances;
-use super::survey::{Outcome, Outcomes, test_name};
+use super::survey::{Outcome, Outcomes, test_id};
 use super::{FAILOVER_ASSUMED, StandardSuite};
-use crate::suite::earlier::{Earlier, without_number};
+use crate::suite::earlier::Earlier;
 
 /// Two measurements of a time agree if the longer is at most twice the shorter.
 const TOLERANCE: u64 = 2;
@@ -33,7 +33,7 @@ impl StandardSuite {
     /// Takes over the last outcome of each measuring test that is not selected, if it was a pass.
     pub fn reuse(&mut self, earlier: &Earlier) {
         let mut wanted = self.measuring_tests();
-        wanted.retain(|test| !self.selection.only.matches(test));
+        wanted.retain(|test| !self.selection.only.matches(&test.to_string()));
         // Each part measures its own machine.
         if wanted.is_empty() || self.selection.part.is_some() {
             return;
@@ -42,10 +42,14 @@ impl StandardSuite {
         let target = Some(self.target());
         for (_, request, log) in earlier.suites().filter(|(_, other, _)| other.target == target) {
             wanted.retain(|test| {
-                let own = log.trials.iter().filter(|trial| without_number(&trial.name) == test);
+                let own = log
+                    .trials
+                    .iter()
+                    .filter(|trial| trial.id.test == *test && trial.id.role == RunRole::Test);
+                let own = own.filter(|trial| log.attempts(&trial.name).next_back() == Some(trial));
                 let worst = own.filter_map(|trial| trial.standard).max_by_key(|run| run.result);
                 let passed = worst.filter(|outcome| outcome.result == RunResult::Pass);
-                self.reused.extend(passed.map(|outcome| (test.clone(), outcome)));
+                self.reused.extend(passed.map(|outcome| (test.to_string(), outcome)));
                 worst.is_none()
             });
             if wanted.is_empty() || !request.is_partial {
@@ -56,22 +60,22 @@ impl StandardSuite {
 
     /// Drops the reused measurements that a resumed suite has made itself.
     pub(crate) fn prefer_own(&mut self, finished: &[RunRecord]) {
-        self.reused.retain(|test, _| finished.iter().all(|run| run.name != *test));
+        self.reused.retain(|test, _| finished.iter().all(|run| run.id.test.to_string() != *test));
     }
 
-    fn measuring_tests(&self) -> Vec<String> {
+    fn measuring_tests(&self) -> Vec<TestId> {
         let subject = &self.space.subject;
-        let mut names = Vec::new();
+        let mut tests = Vec::new();
         for variant in &subject.variants {
             let measuring = instances(variant).filter(|test| test.template.measures.is_some());
-            names.extend(measuring.map(|test| test_name(subject, variant, &test)));
+            tests.extend(measuring.map(|test| test_id(subject, variant, &test)));
         }
-        names
+        tests
     }
 
     /// Returns whether a run's result may be due to the reused measurements.
-    pub(crate) fn casts_doubt(&self, run: &RunRecord) -> bool {
-        if self.reused.is_empty() || !self.all_runs().contains(&run.name) {
+    fn casts_doubt(&self, run: &RunRecord) -> bool {
+        if !run.id.test.is_standard {
             return false;
         }
 
@@ -80,8 +84,7 @@ impl StandardSuite {
         match run.result {
             RunResult::Pass => failover.is_some_and(is_slower),
             RunResult::Undecided => true,
-            RunResult::Fail => !has_proven_failure(run),
-            RunResult::Environment | RunResult::HarnessBug => false,
+            RunResult::Fail | RunResult::Environment | RunResult::HarnessBug => false,
         }
     }
 
@@ -106,22 +109,8 @@ impl StandardSuite {
         self.selected_tests(outcomes) != self.selected_tests(&widest)
     }
 
-    /// Returns the finished runs whose plans the `old` measurements got wrong. A proven failure
-    /// stands whatever its plan was, and so does any failure while a measurement is missing.
-    pub(crate) fn misled_runs(&self, old: &Outcomes, finished: &[RunRecord]) -> Vec<String> {
-        let now = self.outcomes(finished);
-        let is_measured = self.surveys(&now, None).iter().all(|survey| survey.failover.is_some());
-        let stands = |run: &RunRecord| {
-            has_proven_failure(run) || (run.result == RunResult::Fail && !is_measured)
-        };
-
-        let misled = self.misled_tests(old, &now);
-        let names: Vec<String> = misled.iter().flat_map(|test| self.run_names(test)).collect();
-        let runs = finished.iter().filter(|run| names.contains(&run.name) && !stands(run));
-        runs.map(|run| run.name.clone()).collect()
-    }
-
-    pub(super) fn misled_tests(&self, old: &Outcomes, now: &Outcomes) -> Vec<String> {
+    /// Returns the tests whose plans the `old` measurements got wrong, by name.
+    pub(crate) fn misled_tests(&self, old: &Outcomes, now: &Outcomes) -> Vec<String> {
         let (mut before, mut after) = (now.clone(), now.clone());
         for (test, old) in old {
             before.insert(test.clone(), *old);
@@ -143,16 +132,6 @@ impl StandardSuite {
         tests.retain(|test| self.selection.only.matches(&test.name));
         (tests, untested)
     }
-}
-
-/// Returns whether a run failed by a rule that no measurement affects. The standard suite only
-/// requires progress if the store went on after a kill.
-fn has_proven_failure(run: &RunRecord) -> bool {
-    let mut failures =
-        run.workloads().flat_map(|own| &own.checks).filter(|check| check.is_failure()).peekable();
-    let is_only_progress =
-        failures.peek().is_some() && failures.all(|check| check.name == CheckName::Progress);
-    run.result == RunResult::Fail && !is_only_progress
 }
 
 /// Returns whether the loss of a leader stopped the store for much longer than `failover`.

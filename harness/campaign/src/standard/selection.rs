@@ -1,4 +1,4 @@
-//! Decides which standard tests this machine runs, in a suite as well as in a search.
+//! Decides which standard tests this machine runs.
 //!
 //! For example, `--only pause --part 1/2` selects `pause` on the first machine. Both machines run
 //! the tests that measure the store, because `pause` is scaled to their results.
@@ -10,6 +10,7 @@ use super::survey::test_name;
 use crate::subject::{Subject, Variant};
 
 /// The user's choice of standard tests.
+#[derive(Clone)]
 pub(crate) struct Selection {
     /// Selects tests by name.
     pub only: Globs,

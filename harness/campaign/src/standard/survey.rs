@@ -1,5 +1,5 @@
 //! Decides which standard tests are due, given the results so far. This is a pure function, so
-//! `run`, a search and a resumed search all get the same tests.
+//! a resumed command gets the same tests.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::Capability;
 use splitbrain_record::{
-    Effect, FaultRecord, Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use,
-    WaitResult,
+    Effect, FaultRecord, Obstacle, Resources, RunRecord, RunResult, StandardScope, TestId,
+    Untested, Use, WaitResult,
 };
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
@@ -90,7 +90,9 @@ fn skipped_a_fault(faults: &[FaultRecord]) -> bool {
 pub(crate) type Outcomes = BTreeMap<String, Outcome>;
 
 /// A standard test that is ready to run.
+#[derive(Clone)]
 pub(crate) struct ReadyTest {
+    pub id: TestId,
     pub template: &'static Test,
     pub run: Run,
     pub observes: Option<Observation>,
@@ -105,6 +107,7 @@ impl ReadyTest {
 }
 
 /// The standard suite for one guarantee, as far as we can plan it yet.
+#[derive(Clone)]
 pub(crate) struct Survey {
     /// The tests whose earlier stages have ended, including the tests that have already run.
     pub tests: Vec<ReadyTest>,
@@ -126,7 +129,7 @@ impl Survey {
         given: Option<Time>,
     ) -> Survey {
         let scope = StandardScope {
-            guarantee: (space.subject.variants.len() > 1).then(|| variant.name.clone()),
+            guarantee: guarantee_name(&space.subject, variant),
             tests: Vec::new(),
             workloads: Vec::new(),
             resources: Resources::default(),
@@ -229,7 +232,8 @@ impl Survey {
 
     fn add(&mut self, test: &Instance, store: &Store<'_>, outcomes: &Outcomes) {
         let template = test.template;
-        let name = test_name(&store.space.subject, store.variant, test);
+        let id = test_id(&store.space.subject, store.variant, test);
+        let name = id.to_string();
 
         let Fitted { run, mut obstacle } = store.fit(test, &self.coverage);
         if template.images.is_some() && obstacle.is_none() {
@@ -259,7 +263,7 @@ impl Survey {
 
         let observes = template.measures.map(|measurement| observation(measurement, store));
         self.scope.tests.push(name.clone());
-        self.tests.push(ReadyTest { template, run: Run { name, ..run }, observes });
+        self.tests.push(ReadyTest { id, template, run: Run { name, ..run }, observes });
     }
 
     /// Lists the checks that the target rules out in every test.
@@ -318,12 +322,18 @@ impl Survey {
     }
 }
 
+/// Returns a standard test's identity.
+pub(super) fn test_id(subject: &Subject, variant: &Variant, test: &Instance) -> TestId {
+    TestId { guarantee: guarantee_name(subject, variant), name: test.name(), is_standard: true }
+}
+
 /// Returns a test's name, which starts with its guarantee if the target has several.
-pub(crate) fn test_name(subject: &Subject, variant: &Variant, test: &Instance) -> String {
-    if subject.variants.len() == 1 {
-        return test.name();
-    }
-    format!("{}.{}", variant.name, test.name())
+pub(super) fn test_name(subject: &Subject, variant: &Variant, test: &Instance) -> String {
+    test_id(subject, variant, test).to_string()
+}
+
+fn guarantee_name(subject: &Subject, variant: &Variant) -> Option<String> {
+    (subject.variants.len() > 1).then(|| variant.name.clone())
 }
 
 /// Combines the resources that the measuring tests saw in use. The baseline comes first.

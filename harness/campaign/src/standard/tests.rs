@@ -29,6 +29,11 @@ fn after(target: Description, outcomes: &[Outcome]) -> Survey {
     suite.surveys(&outcomes, None).remove(0)
 }
 
+/// Returns the plans that are due before any run has ended.
+fn first_plans(suite: &StandardSuite) -> Vec<PlannedRun> {
+    suite.due(&suite.outcomes(&[]), Seed(0)).tests.into_iter().map(|(test, _)| test.plan).collect()
+}
+
 fn passed(resources: Resources) -> Outcome {
     Outcome { failover: Some(Time::from_secs(2)), resources, ..Outcome::assumed() }
 }
@@ -59,13 +64,11 @@ fn tests_wait_for_the_measurements_and_follow_the_failover_time() {
 fn a_run_for_crash_images_knows_its_test_and_so_the_bugs_listed_for_it() {
     let suite = standard(small("nodes: 3"));
     let template = list::TESTS.iter().find(|test| test.name == "crash-images").unwrap();
-    let variant = &suite.space.subject.variants[0];
-    let images = suite.image_plans("crash-images", template, variant).remove(0);
+    let test = suite.ids().find(|test| test.name == template.name).unwrap();
 
-    let run = variant.base.to_suite("recording").tests.remove(0);
-    let space = StandardSuite::new(images.subject, &[], 1, None).unwrap().space;
-    let plan = space.plan(run).unwrap();
-    assert_eq!(plan.test.as_deref(), Some("crash-images"));
+    let images = suite.image_plans(&test, template, &suite.space.subject.variants[0]).remove(0);
+
+    assert_eq!(images.subject.variants[0].base.id.test, test);
 }
 
 #[test]
@@ -354,9 +357,9 @@ fn guarantees_for_the_same_cluster_share_their_runs_and_keep_their_levels() {
         target.general.explore = small(&keys).general.explore;
         standard(target)
     };
-    assert_eq!(suite(5).due(&[], Seed(0)).tests.len(), 2);
+    assert_eq!(first_plans(&suite(5)).len(), 2);
 
-    let [baseline] = &suite(3).due(&[], Seed(0)).tests[..] else { panic!("expected one baseline") };
+    let [baseline] = &first_plans(&suite(3))[..] else { panic!("expected one baseline") };
     let level = |plan: &PlannedRun| (plan.workload.name(), plan.consistency);
     let levels: Vec<_> = baseline.by_workload().iter().map(level).collect();
     assert_eq!(levels, [("register", None), ("append", "serializable".parse().ok())]);
@@ -368,7 +371,7 @@ fn only_a_workload_with_parameters_replaces_the_form_that_the_suite_chose() {
         let keys = format!("explore: {{ guarantees: [{{ workloads: [{workload}] }}] }}");
         let mut target = full();
         target.general.explore = small(&keys).general.explore;
-        standard(target).due(&[], Seed(0)).tests.remove(0).workload.describe()
+        first_plans(&standard(target))[0].workload.describe()
     };
 
     assert_eq!(baseline("{ append: { elements: 7 } }"), "append, lists of up to 7 elements");
@@ -397,7 +400,7 @@ fn reusing(only: &str, repeat: u32, outcome: Option<Outcome>) -> StandardSuite {
 }
 
 fn due_names(suite: &StandardSuite) -> Vec<String> {
-    suite.due(&[], Seed(0)).tests.into_iter().map(|test| test.name).collect()
+    first_plans(suite).iter().map(PlannedRun::name).collect()
 }
 
 #[test]

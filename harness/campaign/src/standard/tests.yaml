@@ -44,14 +44,16 @@ choose:
   upgrade: [null]
 
 # The order under `run --budget`: first the tests that can find the most for their time. A test's load `takes` about this
-# long, plus its `failovers` times E. The other tests follow, at the average in estimate.rs.
+# long, plus its `failovers` times E. The other tests follow, at the average in estimate.rs. No budget leaves out a test
+# with `always`, or one that measures the store.
 by-value:
-  - { test: upgrade, takes: 6s, failovers: 8 }
-  - { test: power-failure, takes: 4s, failovers: 4 }
+  - { test: upgrade, takes: 6s, failovers: 8, always: true }
+  - { test: power-failure, takes: 4s, failovers: 4, always: true }
   - { test: torn-writes, takes: 3s, failovers: 8 }
-  - { test: pause, takes: 2s, failovers: 5 }
+  - { test: pause, takes: 2s, failovers: 5, always: true }
   - { test: restart, takes: 4s, failovers: 0 }
-  - { test: kill, takes: 4s, failovers: 0 }
+  - { test: kill, takes: 4s, failovers: 0, always: true }
+  - { test: partition, takes: 4s, failovers: 4, always: true }
   - { test: outage, takes: 12s, failovers: 0 }
   - { test: short-reign, takes: 3s, failovers: 26 }
   - { test: walk, takes: 5s, failovers: 36 }

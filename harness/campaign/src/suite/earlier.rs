@@ -1,28 +1,29 @@
 //! Reads what earlier suites left in a results directory: their failures, and their measurements.
 //!
 //! For example, a suite fails `pause` and `walk`, and `--only pause` then passes. We read those
-//! results from the newest to the oldest, and find that `walk` has still not passed.
+//! results from the newest to the oldest, and find that `walk` has still not passed. A pass only makes up for a
+//! failure under the same settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, Purpose, RunResult, SuiteRecord};
+use splitbrain_record::{RunResult, SuiteRecord, TestId};
 use splitbrain_results::directory::{SuiteDirectory, created_at};
 
-use super::final_commands;
 use crate::campaign::log::Log;
 use crate::campaign::request::Request;
+use crate::results;
 
 /// The results directories in `--out`, newest first.
 pub struct Earlier(Vec<PathBuf>);
 
-/// A suite's tests that have not passed since they failed or were undecided.
+/// The tests that failed or were undecided in one command, and have not passed since.
 pub struct Failed {
     /// The tests, by the names that `--only` takes.
     pub tests: BTreeSet<String>,
-    /// The newest results in which one of them did not pass.
+    /// That command's results.
     pub directory: PathBuf,
     /// The arguments behind those results.
     pub request: Request,
@@ -50,7 +51,8 @@ impl Earlier {
     /// Returns the results of `splitbrain run`. We pass over those that we can't read.
     pub(crate) fn suites(&self) -> impl Iterator<Item = (&Path, Request, Log)> {
         self.0.iter().filter_map(|path| {
-            let log = Log::read(path).ok()?;
+            let log =
+                Log::read(path).inspect_err(|error| tracing::warn!("skipped {error:#}")).ok()?;
             Some((path.as_path(), log.header.request.clone()?, log))
         })
     }
@@ -60,74 +62,56 @@ impl Earlier {
         self.suites().map(|(_, request, _)| request).find(is_wanted)
     }
 
-    /// Returns what has not passed in the suite that `is_wanted`, going back to its last complete
-    /// run. Returns `None` if there is nothing.
-    pub fn failed(&self, is_wanted: impl Fn(&Request) -> bool) -> anyhow::Result<Option<Failed>> {
-        let mut decided = BTreeSet::new();
-        let mut failed: Option<Failed> = None;
+    /// Returns what has not passed in the suite that `is_wanted`, newest first. For each choice of settings, we
+    /// go back to its last complete run.
+    pub fn failed(&self, is_wanted: impl Fn(&Request) -> bool) -> anyhow::Result<Vec<Failed>> {
+        let (mut decided, mut completed) = (BTreeSet::new(), BTreeSet::new());
+        let mut failed = Vec::new();
         for (path, request, log) in self.suites().filter(|(_, request, _)| is_wanted(request)) {
-            let Some(directory) = SuiteDirectory::open(path) else { continue };
-            let summary = directory.read_summary()?;
+            let settings = settings(&request);
+            let directory = SuiteDirectory::open(path).filter(|_| !completed.contains(&settings));
+            let Some(directory) = directory else { continue };
+            let summary = results::read_summary(&directory)?;
 
+            let mut tests = BTreeSet::new();
             for (test, has_passed) in verdicts(&summary) {
-                if !decided.insert(test.clone()) || has_passed {
-                    continue;
+                if decided.insert((settings.clone(), test.clone())) && !has_passed {
+                    tests.insert(test.to_string());
                 }
-                let newest = || Failed {
-                    tests: BTreeSet::new(),
-                    directory: path.to_path_buf(),
-                    request: request.clone(),
-                    seed: Seed(log.header.seed),
-                    repeat: summary.repeat,
-                };
-                failed.get_or_insert_with(newest).tests.insert(test);
             }
-
             if !request.is_partial && is_complete(&summary) {
-                break;
+                completed.insert(settings);
+            }
+            if !tests.is_empty() {
+                let (seed, repeat) = (Seed(log.header.seed), summary.repeat);
+                failed.push(Failed { tests, directory: path.to_path_buf(), request, seed, repeat });
             }
         }
         Ok(failed)
     }
 }
 
+/// Returns the options that change what a test's pass means.
+fn settings(request: &Request) -> ([BTreeSet<String>; 2], bool, bool) {
+    let sets = [&request.set, &request.upgrade_from].map(|set| set.iter().cloned().collect());
+    (sets, request.rollback, request.accept_bugs)
+}
+
 /// Returns whether a suite got through all the tests that it selected.
 fn is_complete(summary: &SuiteRecord) -> bool {
     let plan = &summary.plan;
-    plan.over_budget.is_empty()
-        && plan.gaps.iter().all(|gap| gap.cause != Cause::Interrupted)
+    plan.incomplete.is_empty()
+        && !summary.is_unfinished()
         && plan.standard.iter().all(|scope| scope.stopped_by.is_none())
 }
 
 /// Returns whether each test passed. A test has no verdict if some of its runs are missing, and the
 /// others passed.
-fn verdicts(summary: &SuiteRecord) -> BTreeMap<String, bool> {
+fn verdicts(summary: &SuiteRecord) -> BTreeMap<&TestId, bool> {
     let mut verdicts = BTreeMap::new();
     for run in &summary.runs {
-        let name = match &run.purpose {
-            Purpose::Control { of } | Purpose::FaultFree { of, .. } => of,
-            Purpose::Test | Purpose::Canary => &run.name,
-        };
-        *verdicts.entry(test_of(name, summary)).or_insert(true) &= run.result == RunResult::Pass;
+        *verdicts.entry(&run.id.test).or_insert(true) &= run.result == RunResult::Pass;
     }
-
-    let over_budget = summary.plan.over_budget.iter().map(|test| test.name.as_str());
-    for run in summary.not_started().into_iter().chain(over_budget) {
-        let test = test_of(run, summary);
-        verdicts.retain(|name, has_passed| *name != test || !*has_passed);
-    }
+    verdicts.retain(|test, has_passed| !(*has_passed && summary.plan.incomplete.contains(*test)));
     verdicts
-}
-
-/// Returns the test that a run such as `kill-3-final-2` belongs to.
-fn test_of(run: &str, summary: &SuiteRecord) -> String {
-    let has_run = |name: &&str| summary.runs.iter().any(|other| other.name == *name);
-    let run = final_commands::first_run(run).filter(has_run).unwrap_or(run);
-    if summary.repeat.is_some() { without_number(run) } else { run }.to_string()
-}
-
-/// Removes the number that `--repeat` adds to a name, if it has one.
-pub(crate) fn without_number(run: &str) -> &str {
-    let numbered = run.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok());
-    numbered.map_or(run, |(test, _)| test)
 }

@@ -3,30 +3,26 @@
 //! A final command may change the store, so a run executes only one. For example, if the test `kill`
 //! passes with `finally_drain.py`, we repeat it as `kill-final-2` with `eventually_count.py`.
 
-use splitbrain_record::{Event, Purpose, RunResult};
+use splitbrain_record::{Event, Purpose, RunId, RunResult, RunRole};
+use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_workloads::WorkloadSpec;
 
-use crate::campaign::FinishedRun;
+use crate::campaign::Campaign;
 
-/// How much of a test's name we keep, so that the whole name has at most 64 characters.
-const NAME_MAX: usize = 54;
-
-/// Returns the name of the test's first run, if `run` is named like one of its later runs.
-pub(super) fn first_run(run: &str) -> Option<&str> {
-    let (first, number) = run.rsplit_once("-final-")?;
-    number.parse::<u32>().is_ok().then_some(first)
-}
-
-/// Returns a plan for each final command that a run passed over. A test that failed needs none.
-pub(super) fn remaining(run: &FinishedRun) -> Vec<PlannedRun> {
-    let FinishedRun { plan, record, events, .. } = run;
-    let WorkloadSpec::Commands(spec) = &plan.workload else { return Vec::new() };
+/// Returns a plan for each final command that a finished test passed over. A test that failed needs none. We
+/// skip the numbers whose names are taken.
+pub(super) fn remaining(
+    plan: &PlannedRun,
+    campaign: &Campaign<'_>,
+    is_taken: &dyn Fn(&RunId) -> bool,
+) -> anyhow::Result<Vec<PlannedRun>> {
+    let WorkloadSpec::Commands(spec) = &plan.workload else { return Ok(Vec::new()) };
     let is_complete = spec.final_command.is_some() || plan.purpose != Purpose::Test;
-    if is_complete || record.result != RunResult::Pass {
-        return Vec::new();
-    }
+    let passed = campaign.record(&plan.name()).filter(|run| run.result == RunResult::Pass);
+    let Some(record) = passed.filter(|_| !is_complete) else { return Ok(Vec::new()) };
 
+    let events = read_events(&campaign.runs.run(&record.directory).events())?;
     let found = events.iter().filter_map(|record| match &record.event {
         Event::Commands(commands) => Some(commands),
         _ => None,
@@ -35,12 +31,17 @@ pub(super) fn remaining(run: &FinishedRun) -> Vec<PlannedRun> {
         |name: &str| record.commands.iter().any(|stats| stats.name == name && stats.executions > 0);
     let passed_over = found.flatten().filter(|(name, kind)| kind.is_final() && !has_run(name));
 
+    let ids = (2..).map(|number| RunId { role: RunRole::Final(number), ..plan.id.clone() });
     let mut plans = Vec::new();
-    for (number, (command, _)) in (2..).zip(passed_over) {
+    for (id, (command, _)) in ids.filter(|id| !is_taken(id)).zip(passed_over) {
         let mut spec = spec.clone();
         spec.final_command = Some(command.clone());
-        let name = format!("{:.NAME_MAX$}-final-{number}", plan.name);
-        plans.push(PlannedRun { name, workload: WorkloadSpec::Commands(spec), ..plan.clone() });
+        plans.push(PlannedRun {
+            id,
+            workload: WorkloadSpec::Commands(spec),
+            observes: None,
+            ..plan.clone()
+        });
     }
-    plans
+    Ok(plans)
 }

@@ -11,7 +11,7 @@ use crate::suite::plan::PlannedRun;
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnostic> {
     let placement = Placement::choose(description);
     if let Some(subject) = description.needs_own_networks()
-        && let Err(error) = placement.require_switch(&format!("{}: {subject}", run.name))
+        && let Err(error) = placement.require_switch(&format!("{}: {subject}", run.id))
     {
         return Some(error);
     }
@@ -23,12 +23,7 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnosti
             trigger.and_then(|()| planned.fault.needs().check_machine(description))
         {
             return Some(Diagnostic::new(
-                format!(
-                    "{}: cannot inject {}: {}",
-                    run.name,
-                    planned.fault.kind(),
-                    missing.message
-                ),
+                format!("{}: cannot inject {}: {}", run.id, planned.fault.kind(), missing.message),
                 format!("{}; or select the other tests with --only", missing.help),
             ));
         }

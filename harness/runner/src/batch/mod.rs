@@ -9,7 +9,7 @@ pub mod selection;
 mod targets;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
@@ -24,8 +24,8 @@ pub use targets::{OpenTarget, Targets};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_testbed::clock::micros;
 
-use crate::pool::Pool;
 use crate::pool::job::Job;
+use crate::pool::{Executor, Pool};
 use crate::run::Listener;
 use crate::run::prompt::Prompt;
 use crate::run::setup;
@@ -81,8 +81,8 @@ pub struct Origin {
 /// The context shared by all runs from one command.
 #[derive(Clone)]
 pub struct Batch<'a> {
-    /// The pool that executes the runs.
-    pub pool: &'a Pool,
+    /// What executes the runs.
+    pub executor: &'a dyn Executor,
     /// The targets for all plans that will be run.
     pub targets: Targets,
     /// The directory for the summary and the runs.
@@ -102,11 +102,16 @@ pub struct Batch<'a> {
 impl Batch<'_> {
     /// Executes and judges an interactive run that takes its commands from `prompt`. `plan` has no
     /// faults.
-    pub fn run_by_hand(&self, plan: PlannedRun, prompt: Prompt) -> anyhow::Result<RunRecord> {
+    pub fn run_by_hand(
+        &self,
+        pool: &Pool,
+        plan: PlannedRun,
+        prompt: Prompt,
+    ) -> anyhow::Result<RunRecord> {
         let job = Job { prompt: Some(prompt), ..self.job(plan, &self.directory) };
-        let interrupt = self.pool.signals.interrupt.subscribe();
+        let interrupt = pool.signals.interrupt.subscribe();
 
-        self.pool.block_on(job.execute(self.pool.worker().clone(), interrupt))?
+        pool.block_on(job.execute(pool.worker().clone(), interrupt))?
     }
 
     /// Returns a job that executes `plan` in a subdirectory of `parent`, named after the plan.
@@ -125,7 +130,7 @@ impl Batch<'_> {
                 None => "this file is a suite: splitbrain run plan.yaml repeats it".to_string(),
             },
         ];
-        let directory = parent.run(&plan.name);
+        let directory = parent.run(&plan.name());
 
         Job {
             plan,
@@ -139,10 +144,20 @@ impl Batch<'_> {
         }
     }
 
+    /// Returns the time since the batch started.
+    pub fn elapsed(&self) -> Duration {
+        self.executor.now().saturating_duration_since(self.began)
+    }
+
+    /// Returns whether the command must stop early.
+    pub fn is_interrupted(&self) -> bool {
+        self.executor.signals().is_interrupted()
+    }
+
     /// With `fail_fast`, ends all other runs if this one has failed.
     pub fn stop_if_failed(&self, run: &RunRecord) {
         if self.fail_fast && run.result == RunResult::Fail {
-            self.pool.signals.interrupt.send_replace(true);
+            self.executor.signals().stop();
         }
     }
 
@@ -161,7 +176,7 @@ impl Batch<'_> {
     /// Like [`Batch::save`], but for a command's final summary, which includes the process's exit
     /// code.
     pub fn conclude(&self, mut summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
-        let signals = &self.pool.signals;
+        let signals = self.executor.signals();
         if signals.is_interrupted() {
             summary.plan.add_gap(Cause::Interrupted, signals.exit_code(ExitCode::Pass).meaning());
         }
@@ -175,7 +190,7 @@ impl Batch<'_> {
     /// Writes a summary of the runs so far. It says that it is unfinished, and so cannot pass, in case
     /// we are killed or the disk fills up before the next one.
     pub fn save(&self, mut summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
-        if summary.plan.gaps.iter().all(|gap| gap.cause != Cause::Interrupted) {
+        if !summary.is_unfinished() {
             summary.plan.add_gap(Cause::Interrupted, "the results are unfinished");
         }
         let summary = self.judge(summary);
@@ -184,7 +199,7 @@ impl Batch<'_> {
     }
 
     fn judge(&self, summary: SuiteRecord) -> SuiteRecord {
-        let took = summary.took.max(micros(self.began.elapsed()));
+        let took = summary.took.max(micros(self.elapsed()));
         judge::conclude(SuiteRecord { took, ..summary })
     }
 
@@ -218,7 +233,6 @@ impl Batch<'_> {
             plan,
             runs,
             discarded: Vec::new(),
-            repeated: Vec::new(),
             part,
             repeat,
             has_answer,

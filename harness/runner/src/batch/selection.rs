@@ -1,6 +1,6 @@
-//! Selects and repeats a suite's runs, for `--only`, `--part` and `--repeat`.
+//! Selects a suite's runs, for `--only` and `--part`.
 //!
-//! For example, with five tests, `--part 2/3` keeps the second and the fifth. All three options
+//! For example, with five tests, `--part 2/3` keeps the second and the fifth. Both options
 //! change the suite before it's planned, so a canary always keeps its control and its fault-free
 //! run, and each run's plan still derives from its name.
 
@@ -79,7 +79,7 @@ pub fn retain_matching(
 }
 
 /// The patterns that `--only` gave.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Globs(Vec<Pattern>);
 
 impl Globs {
@@ -94,15 +94,10 @@ impl Globs {
     }
 }
 
-/// Returns the suite with `times` numbered copies of each run. The copies get different plans,
-/// unless the run has its own seed.
-pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
-    if times == 1 {
-        return Ok(suite.clone());
-    }
-
+/// Checks that a suite stays within its limit on runs if each test is repeated this many `times`.
+pub fn check_repeat(suite: &Suite, times: u32) -> anyhow::Result<()> {
     let most = limits::RUNS_MAX / suite.tests.len().max(1);
-    if times as usize > most {
+    if times > 1 && times as usize > most {
         let message = format!(
             "{times} times {} runs is more than a suite's maximum of {}",
             suite.tests.len(),
@@ -111,24 +106,7 @@ pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
         let help = format!("use --repeat with at most {most}, or choose fewer tests with --only");
         return Err(usage(Diagnostic::new(message, help)));
     }
-
-    let mut runs = Vec::new();
-    for run in &suite.tests {
-        for name in numbered_names(&run.name, times) {
-            let mut copy = run.clone();
-            copy.name = name;
-            runs.push(copy);
-        }
-    }
-    Ok(Suite { tests: runs, ..suite.clone() })
-}
-
-/// Returns numbered names, such as `NAME-01` to `NAME-20` if `times` is 20. Truncates `name` as
-/// needed to keep them valid.
-pub fn numbered_names(name: &str, times: u32) -> impl Iterator<Item = String> {
-    let digits = times.to_string().len();
-    let base: String = name.chars().take(limits::NAME_MAX - digits - 1).collect();
-    (1..=times).map(move |number| format!("{base}-{number:0digits$}"))
+    Ok(())
 }
 
 #[cfg(test)]
@@ -164,7 +142,7 @@ mod tests {
             let parts = (1..=of).map(|number| Part { number, of }.select(&whole));
             let runs: Vec<_> = parts.flat_map(|part| plans(&part)).map(without_sharing).collect();
             for run in plans(&whole).into_iter().map(without_sharing) {
-                assert!(runs.contains(&run), "{} of {of}", run.name);
+                assert!(runs.contains(&run), "{} of {of}", run.id);
             }
         }
         assert!(Part { number: 99, of: 99 }.select(&whole).tests.is_empty());
@@ -175,7 +153,7 @@ mod tests {
         let whole = builtin();
         let last = Part { number: whole.tests.len(), of: whole.tests.len() };
         let runs = plans(&last.select(&whole));
-        let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+        let names: Vec<String> = runs.iter().map(PlannedRun::name).collect();
         assert_eq!(names.len(), 3, "{names:?}");
         assert!(names[1].ends_with("-control") && names[2].ends_with("-fault-free"), "{names:?}");
     }
@@ -191,14 +169,13 @@ mod tests {
     #[test]
     fn repetitions_have_their_own_names_and_seeds() {
         let whole = builtin();
-        let repeated = repeat(&whole, 12).unwrap();
-        assert_eq!(repeated.tests.len(), 12 * whole.tests.len());
-        assert_eq!(repeated.tests[0].name, format!("{}-01", whole.tests[0].name));
-        let mut seeds: Vec<u64> = plans(&repeated).iter().map(|run| run.seed.0).collect();
-        seeds.sort();
-        seeds.dedup();
-        assert!(seeds.len() >= repeated.tests.len());
-        assert_eq!(repeat(&whole, 1).unwrap(), whole);
-        assert!(repeat(&whole, 10_000).unwrap_err().to_string().contains("--repeat with at most"));
+        let repeated = plan::expand_repeated(&whole, &kinds(), Seed(1), None, 12).unwrap();
+        assert_eq!(repeated[0].name(), format!("{}-01", whole.tests[0].name));
+
+        let seeds: std::collections::BTreeSet<u64> =
+            repeated.iter().map(|run| run.seed.0).collect();
+        assert_eq!(seeds.len(), 12 * whole.tests.len());
+        let refusal = check_repeat(&whole, 10_000).unwrap_err();
+        assert!(refusal.to_string().contains("--repeat with at most"));
     }
 }

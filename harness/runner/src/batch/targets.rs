@@ -94,6 +94,11 @@ impl Targets {
         Ok(())
     }
 
+    /// Returns the targets.
+    pub fn opened(&self) -> impl Iterator<Item = &OpenTarget> {
+        self.opened.iter().map(|(_, opened)| opened)
+    }
+
     /// Returns each target with what the report says about it.
     pub fn records(&self) -> impl Iterator<Item = (&TargetSpec, &TargetRecord)> {
         self.opened.iter().map(|(spec, opened)| (spec, &opened.record))
@@ -157,11 +162,7 @@ fn check_support(run: &PlannedRun, target: &Arc<Target>) -> Result<(), Diagnosti
         let refusal = fault.refusal(&Schedule::default(), description);
         if let Some(Refusal { reason: why, .. }) = refusal {
             return Err(Diagnostic {
-                message: format!(
-                    "{}: the target does not support {}: {why}",
-                    run.name,
-                    fault.kind()
-                ),
+                message: format!("{}: the target does not support {}: {why}", run.id, fault.kind()),
                 help: format!("{} is set to: {}", target.name(), run.target),
             });
         }
@@ -178,7 +179,7 @@ fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), 
         Err(error) => format!("cannot raise the open file limit: {error}"),
         Ok(Some(limit)) if limit < needed => format!(
             "{}: {} clients may need {needed} open files, but this process's limit is {limit}",
-            run.name, run.clients
+            run.id, run.clients
         ),
         Ok(_) => return Ok(()),
     };
@@ -226,7 +227,8 @@ fn target_record(
         sidecars: spec.processes(false).names(),
         version: target.version().to_string(),
         binary,
-        inputs: inputs::hash_target(target.description(), target.program()),
+        fingerprint: Some(inputs::fingerprint(target.description(), &spec.all_settings())),
+        inputs: inputs::hash_target(target.description(), &spec.all_settings(), target.program()),
     })
 }
 

@@ -77,7 +77,7 @@ impl RecordedRun {
         }
 
         let cutter =
-            Cutter::new(&timeline, crashes, plan.image().is_some(), plan.seed.child(&plan.name));
+            Cutter::new(&timeline, crashes, plan.image().is_some(), plan.seed.child(&plan.name()));
         let (moments, cuts) = cutter.cut(&mut nodes)?;
         for (node, track) in &mut nodes {
             track.replay.verify(&directory.data(*node))?;

@@ -10,11 +10,11 @@
 //!
 //! ```text
 //! let mut queue = pool.queue(None);
-//! let worker = queue.worker()?;
-//! queue.start(job, worker);
+//! queue.start(job);
 //! while queue.wait(TICK)?.is_none() { ... }
 //! ```
 
+mod executor;
 pub mod job;
 pub mod parallelism;
 pub mod sandbox;
@@ -34,6 +34,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+pub use self::executor::{Executor, Queue};
 use self::job::Job;
 use self::parallelism::Parallelism;
 use self::signals::Signals;
@@ -102,11 +103,6 @@ impl Pool {
         self.workers.len() as u32
     }
 
-    /// Returns how many jobs the machine will probably have room for.
-    pub fn expected_parallelism(&self) -> usize {
-        self.parallelism.lock().expected()
-    }
-
     /// Returns a worker, for commands that start their own processes without a [`Queue`].
     pub fn worker(&self) -> &Arc<Processes> {
         &self.workers[0]
@@ -123,16 +119,29 @@ impl Pool {
             }
         })
     }
+}
 
-    /// Returns an empty queue. It starts a job while the whole pool runs fewer than `limit`, or
-    /// without a limit, while the machine has room.
-    pub fn queue(&self, limit: Option<u32>) -> Queue<'_> {
-        Queue { pool: self, limit, running: JoinSet::new(), stop: watch::Sender::new(false) }
+impl Executor for Pool {
+    fn signals(&self) -> &Signals {
+        &self.signals
+    }
+
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
+
+    fn expected_parallelism(&self) -> usize {
+        self.parallelism.lock().expected()
+    }
+
+    fn queue(&self, limit: Option<u32>) -> Box<dyn Queue + '_> {
+        let stop = watch::Sender::new(false);
+        Box::new(PoolQueue { pool: self, limit, running: JoinSet::new(), stop })
     }
 }
 
 /// The jobs that are running on a pool.
-pub struct Queue<'a> {
+struct PoolQueue<'a> {
     pool: &'a Pool,
     limit: Option<u32>,
     running: JoinSet<FinishedJob>,
@@ -141,7 +150,7 @@ pub struct Queue<'a> {
 }
 
 /// A worker that is reserved for one job. It returns to the pool when it is dropped.
-pub struct Worker {
+struct Worker {
     processes: Arc<Processes>,
     idle: Arc<Mutex<Vec<Arc<Processes>>>>,
 }
@@ -164,9 +173,8 @@ pub struct FinishedJob {
     pub took: Micros,
 }
 
-impl Queue<'_> {
-    /// Waits until one job ends. Returns `None` after `limit`, or if no job is running.
-    pub fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
+impl Queue for PoolQueue<'_> {
+    fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
         let mut interrupt = self.pool.signals.interrupt.subscribe();
         let join = async {
             // On a signal, tell the jobs to stop, and keep waiting.
@@ -186,45 +194,27 @@ impl Queue<'_> {
         Ok(job)
     }
 
-    /// Asks all jobs to end early.
-    pub fn stop(&self) {
+    fn stop(&mut self) {
         self.stop.send_replace(true);
     }
 
-    /// Returns whether the jobs were asked to end early, by [`Queue::stop`] or by a signal.
-    pub fn is_stopped(&self) -> bool {
+    fn is_stopped(&self) -> bool {
         *self.stop.borrow()
     }
 
-    /// Ends the running jobs early and removes their directories.
-    pub fn cancel(mut self) -> anyhow::Result<()> {
-        self.stop();
-        while let Some(job) = self.wait(Duration::MAX)? {
-            job.directory.remove()?;
-        }
-        Ok(())
-    }
-
-    /// Takes a worker if there is room for another job. An empty queue always has room.
-    pub fn worker(&self) -> Option<Worker> {
-        (self.running.is_empty() || self.has_room()).then(|| self.idle_worker())?
-    }
-
     fn has_room(&self) -> bool {
-        let running = self.pool.workers.len() - self.pool.idle.lock().len();
-        match self.limit {
+        let idle = self.pool.idle.lock().len();
+        let running = self.pool.workers.len() - idle;
+        let is_allowed = || match self.limit {
             Some(limit) => running < limit as usize,
             None => self.pool.parallelism.lock().allows_another(running),
-        }
+        };
+        (self.running.is_empty() || is_allowed()) && idle > 0
     }
 
-    fn idle_worker(&self) -> Option<Worker> {
-        let processes = self.pool.idle.lock().pop()?;
-        Some(Worker { processes, idle: self.pool.idle.clone() })
-    }
-
-    /// Starts a job.
-    pub fn start(&mut self, job: Job, worker: Worker) {
+    fn start(&mut self, job: Job) {
+        let processes = self.pool.idle.lock().pop().expect("the queue has room");
+        let worker = Worker { processes, idle: self.pool.idle.clone() };
         let stop = self.stop.subscribe();
 
         let task = async move {

@@ -86,6 +86,11 @@ impl Signals {
         self.state.lock().is_graceful = true;
     }
 
+    /// Asks the command to stop early, as the first signal does.
+    pub fn stop(&self) {
+        self.interrupt.send_replace(true);
+    }
+
     /// Returns whether the command must stop early.
     pub fn is_interrupted(&self) -> bool {
         *self.interrupt.borrow()

@@ -42,7 +42,7 @@ pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check
 /// Returns the target's `bugs` that could appear in this plan.
 pub(super) fn recognized_bugs(plan: &PlannedRun, description: &Description) -> Vec<KnownBug> {
     let mut bugs = description.general.bugs.clone();
-    bugs.retain(|bug| bug.applies_to(plan.test.as_ref().unwrap_or(&plan.name)));
+    bugs.retain(|bug| bug.applies_to(&plan.id.test.to_string()));
     bugs
 }
 
@@ -53,7 +53,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
     let placement = Placement::choose(description);
 
     RunSetup {
-        name: plan.name.clone(),
+        id: plan.id.clone(),
         purpose: plan.purpose.clone(),
         began: now.to_rfc3339_opts(SecondsFormat::Millis, false),
         day: Day(now.with_timezone(&Utc).date_naive()),

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_record::Purpose;
+use splitbrain_record::{Purpose, RunRole};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::TargetSpec;
 
@@ -64,7 +64,7 @@ impl Alternatives {
     /// *safeguard*, meaning just the settings that differ between the safe target and the test as
     /// written. Then come the complete safe settings.
     pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
-        let predictions = self.predictions_for(&run.name);
+        let predictions = self.0.get(&run.id.test.name).map_or(&[][..], Vec::as_slice);
         let with_safeguard =
             predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));
         let wholly_safe = predictions
@@ -82,24 +82,18 @@ impl Alternatives {
 
             // The safeguard may conflict with another of the user's settings.
             let copy = with_target(run, target);
-            let is_valid = validate(&copy.to_suite(&copy.name), kinds).is_empty();
+            let is_valid = validate(&copy.to_suite(&copy.name()), kinds).is_empty();
             if !is_valid {
                 continue;
             }
 
             tried.push(settings);
-            let name = format!("{}-alternative-{}", run.name, runs.len() + 1);
-            let purpose = Purpose::Control { of: run.name.clone() };
-            runs.push(PlannedRun { name, purpose, ..copy });
+            let id = run.id.with_role(RunRole::Alternative(runs.len() as u32 + 1));
+            let purpose = Purpose::Control { of: run.name() };
+            runs.push(PlannedRun { id, purpose, ..copy });
         }
         runs.truncate(TRIES_MAX);
         runs
-    }
-
-    fn predictions_for(&self, run: &str) -> &[Prediction] {
-        // `--repeat` has added a number to the name.
-        let numbered = || self.0.get(run.rsplit_once('-')?.0);
-        self.0.get(run).or_else(numbered).map_or(&[][..], Vec::as_slice)
     }
 }
 

@@ -47,6 +47,6 @@ pub const RUNS_MAX: usize = 200;
 /// The maximum number of workloads in `alongside`. We compare each with all others.
 pub const ALONGSIDE_MAX: usize = 32;
 /// The maximum name length. Names become directories, and path lengths are limited.
-pub const NAME_MAX: usize = 64;
+pub const NAME_MAX: usize = splitbrain_record::NAME_MAX;
 /// The maximum number of acknowledged writes in a condition. An hour-long run can't produce more.
 pub const ACKNOWLEDGED_MAX: u64 = 1_000_000_000;

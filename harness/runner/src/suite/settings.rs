@@ -273,7 +273,7 @@ tests:
         let (suite, _) = apply(suite, &assignments, &kinds())?;
         check(&suite, &kinds())?;
         let runs = plan::expand(&suite, &kinds(), Seed(1), None);
-        let describe = |run: &plan::PlannedRun| format!("{}: {}", run.name, run.target);
+        let describe = |run: &plan::PlannedRun| format!("{}: {}", run.id, run.target);
         Ok(runs.unwrap().iter().map(describe).collect())
     }
 
@@ -300,7 +300,7 @@ tests:
         let (suite, alternatives) = apply(suite, &assignments, &kinds()).unwrap();
         let runs = plan::expand(&suite, &kinds(), Seed(1), None).unwrap();
         let tried = |name: &str| -> Vec<String> {
-            let run = runs.iter().find(|run| run.name == name).unwrap();
+            let run = runs.iter().find(|run| run.name() == name).unwrap();
             let others = alternatives.for_run(run, &kinds());
             assert!(
                 others.iter().all(|other| other.seed == run.seed && other.faults == run.faults)

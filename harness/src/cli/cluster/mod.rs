@@ -50,12 +50,12 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
 
         let target = open_to_show(&plan.target)?;
-        let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
+        let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name());
         let Ok(text) = pool.block_on(preview(&target, &directory)) else {
             return Ok(ExitCode::Undecided);
         };
 
-        print(&format!("{}: {}\n\n{}", plan.name, plan.target, text?));
+        print(&format!("{}: {}\n\n{}", plan.id, plan.target, text?));
         Ok(ExitCode::Pass)
     })
 }

@@ -57,7 +57,7 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
         let terminal = SavedTerminal::new();
         let scheme = scheme(batch.targets.get(&plan).target.description());
         let (prompt, exited) = prompt::start(scheme);
-        let record = batch.run_by_hand(plan, prompt)?;
+        let record = batch.run_by_hand(pool, plan, prompt)?;
         drop(terminal);
 
         if let Some(code) = code_without_report(record.result, exited.try_recv().ok(), pool) {
@@ -127,7 +127,7 @@ fn cluster_keys(
     if let Some(level) = plan.consistency {
         run["consistency"] = json!(level);
     }
-    if let Some(written) = suite.tests.iter().find(|run| run.name == plan.name)
+    if let Some(written) = suite.tests.iter().find(|run| run.name == plan.name())
         && let Some(regions) = &written.regions
     {
         run["regions"] = json!(regions);

@@ -107,9 +107,13 @@ impl Replayer<'_> {
         let log = Log::open(suite::header(&plans, None, seed, None)?, resume)?;
 
         let targets = Targets::open(&plans, self.jobs)?;
-        let name = format!("{}-replay", self.replay.plan.name);
+        let name = format!("{}-replay", self.replay.plan.id);
         let batch = args.output.batch(pool, targets, name, seed, resume)?;
-        let mut replays = SuiteRun::new(Batch { jobs: Some(self.jobs), ..batch }, log)?;
+        let mut replays = SuiteRun::new(
+            Batch { jobs: Some(self.jobs), ..batch },
+            log,
+            suite::Options::default(),
+        )?;
 
         let rate = RateSoFar {
             output: args.output.clone(),
@@ -118,7 +122,7 @@ impl Replayer<'_> {
             finished: Mutex::new(replays.campaign.records.clone()),
         };
         let progress = if args.runs() == 1 { args.output.progress() } else { Arc::new(rate) };
-        replays.run(&plans, progress)?;
+        replays.run(&plans, &progress)?;
 
         let summary = replays.conclude()?;
         let directory = &replays.campaign.batch.directory;

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use splitbrain_campaign::standard::StandardSuite;
-use splitbrain_campaign::suite::SuiteRun;
+use splitbrain_campaign::suite::{Options, SuiteRun};
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge as judge;
-use splitbrain_record::{Diagnostic, Purpose, RunRecord, RunResult, Waiver, units};
+use splitbrain_record::{Diagnostic, Purpose, RunRecord, RunResult, units};
 use splitbrain_runner::batch::Targets;
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::pool::{Aborted, Pool};
@@ -37,7 +36,7 @@ pub(super) fn run_suite(
         seed,
         choice,
         log,
-        mut standard,
+        standard,
         runs,
         targets,
         alternatives,
@@ -72,9 +71,11 @@ pub(super) fn run_suite(
         ));
     }
 
-    let mut suite = SuiteRun::new(batch, log)?;
-    suite.budget = budget;
-    match run_tests(args, &mut suite, standard.as_mut(), &runs, &choice.waive) {
+    if let Some(standard) = &standard {
+        warn_about_machine(&standard.untestable(), &choice.waive);
+    }
+    let mut suite = SuiteRun::new(batch, log, Options { standard, budget, waived: choice.waive })?;
+    match suite.run(&runs, &args.output.progress()) {
         Err(error) if error.is::<Aborted>() => return Err(error),
         executed => {
             let so_far = judge::worst(suite.campaign.records.iter().map(|run| run.result));
@@ -99,21 +100,6 @@ pub(super) fn run_suite(
     Ok(summary.result)
 }
 
-/// Executes the standard tests, if any, and the suite's own.
-fn run_tests(
-    args: &Args,
-    suite: &mut SuiteRun<'_>,
-    standard: Option<&mut StandardSuite>,
-    runs: &[PlannedRun],
-    waived: &[Waiver],
-) -> anyhow::Result<()> {
-    let progress = args.output.progress();
-    let Some(standard) = standard else { return suite.run(runs, progress) };
-
-    warn_about_machine(&standard.untestable(), waived);
-    suite.run_standard(standard, runs, waived, progress)
-}
-
 /// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.
 fn try_alternatives(
     args: &Args,
@@ -131,14 +117,14 @@ fn try_alternatives(
             .filter(has_usable_target)
             .collect();
         // An attempt without plans does not end the loop: a later alternative may have a usable target.
-        if plans.is_empty() || suite.campaign.batch.pool.signals.is_interrupted() {
+        if plans.is_empty() || suite.campaign.batch.is_interrupted() {
             continue;
         }
 
         let count = units::counted(plans.len() as u64, "failed run");
         args.output.note(&format!("repeating {count} with other settings"));
-        suite.campaign.batch.targets = Targets::open(&plans, 1)?;
-        suite.run(&plans, args.output.progress_without_results())?;
+        suite.campaign.batch.targets.add(&plans, 1)?;
+        suite.run(&plans, &args.output.progress_without_results())?;
     }
     Ok(())
 }
@@ -146,11 +132,11 @@ fn try_alternatives(
 /// Returns whether `run` failed with an anomaly, and none of its alternatives has passed yet.
 fn needs_alternative(run: &PlannedRun, finished: &[RunRecord]) -> bool {
     let showed_anomaly = finished.iter().any(|own| {
-        own.name == run.name && own.result == RunResult::Fail && own.verdict == Verdict::Fail
+        own.name == run.name() && own.result == RunResult::Fail && own.verdict == Verdict::Fail
     });
 
     // An alternative is recorded as a control of its run.
-    let control = Purpose::Control { of: run.name.clone() };
+    let control = Purpose::Control { of: run.name() };
     let has_passing_alternative =
         finished.iter().any(|other| other.purpose == control && other.result == RunResult::Pass);
 

@@ -1,7 +1,8 @@
 //! `splitbrain run --failed`: chooses the suites, tests and settings from the results in `--out`.
 //!
 //! For example, after `run kv.yaml --set wait=0` has failed `pause`, `run --failed --set wait=1`
-//! stands for `run kv.yaml --only pause --set wait=1` with the same seed.
+//! stands for `run kv.yaml --only pause --set wait=1` with the same seed. Tests that failed under other
+//! settings or seeds each get a command of their own.
 
 use std::path::{Path, PathBuf, absolute};
 
@@ -17,7 +18,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::command_line;
 use crate::cli::screen::eprint;
 
-/// Returns a choice for each suite that has tests to rerun. Having none is an error, because a
+/// Returns a choice for each earlier command that has tests to rerun. Having none is an error, because a
 /// command that tests nothing must not look like a pass.
 pub(super) fn choices(args: &Args) -> Result<Vec<Choice>, Failure> {
     let out = args.output.out.display();
@@ -54,12 +55,13 @@ pub(super) fn choices(args: &Args) -> Result<Vec<Choice>, Failure> {
         // A store's standard tests and its own may have the same names.
         let is_alike =
             |request: &Request| is_of_suite(request) && request.standard == last.standard;
-        let Some(mut failed) = earlier.failed(is_alike)? else { continue };
         let only = Globs::new(&args.only);
-        failed.tests.retain(|test| only.matches(test));
-        if !failed.tests.is_empty() {
-            let given = Choice { suites: suites.clone(), ..Choice::given(args, suite) };
-            choices.push(inherit(args, given, failed)?);
+        for mut failed in earlier.failed(is_alike)? {
+            failed.tests.retain(|test| only.matches(test));
+            if !failed.tests.is_empty() {
+                let given = Choice { suites: suites.clone(), ..Choice::given(args, suite.clone()) };
+                choices.push(inherit(args, given, failed)?);
+            }
         }
     }
 

@@ -51,11 +51,12 @@ pub(super) struct Args {
     /// control and its fault-free run
     #[arg(long, value_name = "GLOB", help_heading = "Selection")]
     only: Vec<String>,
-    /// Rerun the tests that did not pass last time, with the same suite and settings, and stop at
+    /// Rerun each test that has not passed since it failed, with its own settings and seed, and stop at
     /// the first failure
     #[arg(long, conflicts_with_all = ["part", "resume", "urls"], help_heading = "Selection")]
     failed: bool,
-    /// Run the most valuable tests that fit into this time, such as 2m, and list the rest as not tested
+    /// Start only the tests that should end within this time, such as 2m, and list the rest as not tested.
+    /// The essential tests always run, and no test is cut short
     #[arg(long, value_name = "TIME", conflicts_with_all = ["part", "urls"], help_heading = "Selection")]
     budget: Option<Time>,
     /// Continue the interrupted suite whose results are in DIR; give the same arguments as before

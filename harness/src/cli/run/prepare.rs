@@ -171,8 +171,8 @@ fn plan_runs(
     seed: Seed,
     kinds: &KnownTargets,
 ) -> Result<Vec<PlannedRun>, Failure> {
-    let repeated = selection::repeat(suite, repeat)?;
-    plan::expand(&repeated, kinds, seed, None).map_err(Failure::usage)
+    selection::check_repeat(suite, repeat)?;
+    plan::expand_repeated(suite, kinds, seed, None, repeat).map_err(Failure::usage)
 }
 
 fn part_needs_seed(part: Part) -> Failure {

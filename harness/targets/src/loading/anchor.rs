@@ -74,8 +74,12 @@ impl Meaning {
 
 /// Returns whether `file` is a script, a program or a library.
 pub fn is_code(file: &Path) -> bool {
-    let extension = file.extension().and_then(|extension| extension.to_str()).unwrap_or("");
-    CODE.contains(&extension) || is_program(file)
+    has_code_extension(file) || is_program(file)
+}
+
+/// Returns whether a file's name marks it as code.
+pub fn has_code_extension(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| CODE.iter().any(|known| extension == *known))
 }
 
 fn is_program(file: &Path) -> bool {

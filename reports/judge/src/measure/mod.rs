@@ -31,6 +31,7 @@ pub mod recovery;
 pub mod regions;
 pub(crate) mod repeated_write;
 pub mod schedule;
+pub mod sequential_test;
 pub mod serving;
 pub mod starvation;
 pub mod timeline;

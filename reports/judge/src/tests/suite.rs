@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
-use splitbrain_record::{Goal, RunOutcome, SuitePlan, SuiteRecord};
+use splitbrain_record::{FaultKind, Goal, RunId, RunOutcome, SuitePlan, SuiteRecord, Verified};
 
 use super::*;
 
@@ -26,13 +26,13 @@ pub(super) fn concluded(runs: Vec<RunRecord>) -> SuiteRecord {
 fn search(goals: &[&[RunResult]]) -> SuiteRecord {
     let mut search = suite(SuitePlan::default(), Vec::new());
     for (number, results) in (1..).zip(goals) {
-        let mut goal =
-            Goal { name: format!("fault {number}"), runs: Vec::new(), why_untested: None };
+        let mut goal = Goal::new(format!("fault {number}"));
         for &result in *results {
             let name = format!("plan-{}", search.discarded.len() + 1);
             goal.runs.push(name.clone());
             let (why, assertions) = ("the check aborted".to_string(), Default::default());
-            search.discarded.push(RunOutcome { name, result, why, assertions });
+            let (id, verified) = (RunId::own(&name), Verified::default());
+            search.discarded.push(RunOutcome { name, id, result, why, verified, assertions });
         }
         search.plan.add_goal(goal);
     }
@@ -49,6 +49,31 @@ fn every_goal_needs_a_run_that_passes() {
     let outvoted = search(&[&[Pass; 20], &[Undecided]]);
     assert_eq!(outvoted.result, Undecided);
     insta::assert_snapshot!(outvoted.exit_reason, @"fault 2 was not tested, because plan-21 was undecided: the check aborted");
+}
+
+#[test]
+fn a_pass_meets_a_goal_only_if_it_has_verified_what_the_goal_needs() {
+    let mut search = search(&[&[Pass]]);
+    search.plan.goals[0].needs.faults.insert(FaultKind::Pause);
+    assert_eq!(conclude(search.clone()).result, Undecided);
+
+    search.discarded[0].verified.faults.insert(FaultKind::Pause);
+    assert_eq!(conclude(search).result, Pass);
+}
+
+#[test]
+fn only_the_last_attempt_meets_a_goal_but_any_attempt_fails_it() {
+    let result = |results: [RunResult; 2]| {
+        let mut search = search(&[&results]);
+        let first = search.discarded[0].clone();
+        search.discarded[1].name = first.name;
+        search.discarded[1].id = RunId { attempt: 2, ..first.id };
+        conclude(search).result
+    };
+
+    assert_eq!(result([Undecided, Pass]), Pass);
+    assert_eq!(result([Pass, Undecided]), Undecided);
+    assert_eq!(result([Fail, Pass]), Fail);
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod campaign_8;
 mod edit;
 mod expectation;
 mod format_4;
+mod format_6;
 mod outline;
 mod plan;
 
@@ -41,6 +42,9 @@ pub(crate) fn summary(version: u32, summary: &mut Json) -> Migrated {
     if version < 5 {
         format_4::summary(summary);
     }
+    if version < 7 {
+        format_6::summary(summary);
+    }
     edit::set(summary, "schema_version", crate::SCHEMA_VERSION);
     Ok(())
 }
@@ -49,6 +53,9 @@ pub(crate) fn summary(version: u32, summary: &mut Json) -> Migrated {
 pub(crate) fn event(version: u32, line: &mut Json) -> Migrated {
     if version < 5 {
         format_4::event(line);
+    }
+    if version < 7 {
+        format_6::event(line);
     }
     Ok(())
 }
@@ -69,6 +76,9 @@ pub(crate) fn trial(version: u32, trial: &mut Json) -> Migrated {
     }
     if version < 9 {
         campaign_8::trial(trial);
+    }
+    if version < 11 {
+        format_6::trial(trial);
     }
     Ok(())
 }

@@ -2,125 +2,62 @@
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{RunRecord, RunResult, SuiteRecord, Symptom, units};
+use splitbrain_judge::proof::{self, Answer, Outcome};
+use splitbrain_record::{Baseline, ProofGoal, RunRecord, RunResult, SuiteRecord, units};
 
 use crate::text::Style;
 use crate::text::layout::document::Document;
 use crate::text::layout::{theme, words};
 use crate::text::sections::verdict;
 
-/// Whether a fix works.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// The new build's clean runs are significant.
-    Fixed,
-    /// The new build showed the original failure.
-    NotFixed,
-    /// The new build showed another failure.
-    FailsDifferently,
-    /// The failure did not recur even without the fix.
-    OldDidNotFail,
-    /// There is too little evidence.
-    Undecided,
-}
+/// The outcomes, from worst to best.
+const OUTCOMES: [Outcome; 5] = [
+    Outcome::Failed,
+    Outcome::FailedDifferently,
+    Outcome::Undecided,
+    Outcome::MissedFault,
+    Outcome::Clean,
+];
 
-impl Answer {
-    /// Returns the answer in words.
-    pub fn name(self) -> &'static str {
-        match self {
-            Answer::Fixed => "fixed",
-            Answer::NotFixed => "not fixed",
-            Answer::FailsDifferently => "fails differently",
-            Answer::OldDidNotFail => "the old build did not fail",
-            Answer::Undecided => "too little evidence for a fix",
-        }
-    }
-
-    /// Returns the result that determines the exit code.
-    pub fn result(self) -> RunResult {
-        match self {
-            Answer::Fixed => RunResult::Pass,
-            Answer::NotFixed | Answer::FailsDifferently => RunResult::Fail,
-            Answer::OldDidNotFail | Answer::Undecided => RunResult::Undecided,
-        }
+fn outcome_name(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Failed => "failed",
+        Outcome::FailedDifferently => "failed differently",
+        Outcome::Undecided => "undecided",
+        Outcome::MissedFault => "missed a fault",
+        Outcome::Clean => "clean",
     }
 }
 
-/// What one replay says about the original failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReplayOutcome {
-    /// It recurred.
-    Failed,
-    /// It did not recur, but the run failed.
-    FailedDifferently,
-    /// The run neither passed nor failed.
-    Undecided,
-    /// The run passed.
-    Clean,
-}
-
-impl ReplayOutcome {
-    const ALL: [Self; 4] = [Self::Failed, Self::FailedDifferently, Self::Undecided, Self::Clean];
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Failed => "failed",
-            Self::FailedDifferently => "failed differently",
-            Self::Undecided => "undecided",
-            Self::Clean => "clean",
+/// Says what a replay showed.
+fn finding(goal: &ProofGoal, run: &RunRecord) -> String {
+    match proof::outcome(goal, run) {
+        Outcome::Undecided | Outcome::MissedFault => {
+            let lacking = proof::why_not_clean(goal, run).filter(|_| run.result == RunResult::Pass);
+            lacking.unwrap_or_else(|| run.why.clone())
         }
-    }
-}
-
-/// One finished run of a proof.
-#[derive(Clone, Debug)]
-pub struct ProofRun {
-    /// Whether it tested the old build.
-    pub is_old: bool,
-    /// What it showed.
-    pub outcome: ReplayOutcome,
-    /// The judged run.
-    pub record: RunRecord,
-    /// How long it took.
-    pub took: Micros,
-}
-
-impl ProofRun {
-    fn finding(&self) -> String {
-        match self.outcome {
-            ReplayOutcome::Undecided => self.record.why.clone(),
-            _ => match self.record.workloads().flat_map(RunRecord::failures).next() {
-                // "A node crashed" would not tell one crash or gate from another.
-                Some(first) if first.symptom.anomaly().is_none() => {
-                    first.message.clone().unwrap_or_else(|| first.what.clone())
-                }
-                _ => words::finding(&self.record),
-            },
-        }
+        _ => match run.workloads().flat_map(RunRecord::failures).next() {
+            // "A node crashed" would not tell one crash or gate from another.
+            Some(first) if first.symptom.anomaly().is_none() => {
+                first.message.clone().unwrap_or_else(|| first.what.clone())
+            }
+            _ => words::finding(run),
+        },
     }
 }
 
 /// Renders a progress line: `old build  failed              [   6.2 s]  2 lost writes`.
-pub fn proof_step(run: &ProofRun, style: &Style) -> String {
-    let build = if run.is_old { "old" } else { "new" };
-    let (outcome, seconds) = (run.outcome.name(), run.took.as_secs_f64());
-    let line = format!("{build} build  {outcome:18}  [{seconds:>6.1} s]  {}", run.finding());
+pub fn proof_step(goal: &ProofGoal, run: &RunRecord, took: Micros, style: &Style) -> String {
+    let build = if proof::is_old(run) { "old" } else { "new" };
+    let outcome = outcome_name(proof::outcome(goal, run));
+    let seconds = took.as_secs_f64();
+    let line = format!("{build} build  {outcome:18}  [{seconds:>6.1} s]  {}", finding(goal, run));
     theme::finish(&[line], style).trim_end().to_string()
 }
 
 /// A finished proof.
 #[derive(Clone, Debug)]
 pub struct ProofReport<'a> {
-    /// The recorded run's directory.
-    pub of: &'a str,
-    /// The original failure.
-    pub symptom: &'a Symptom,
-    /// Whether the fix works.
-    pub answer: Answer,
-    /// Whether the user named an old build.
-    pub has_old: bool,
-    /// All runs that ended.
-    pub runs: &'a [ProofRun],
     /// The proof's summary.
     pub suite: &'a SuiteRecord,
     /// What else the user should know.
@@ -131,58 +68,79 @@ pub struct ProofReport<'a> {
 
 /// Renders the counts, the next step and the answer.
 pub fn proof(report: &ProofReport<'_>, style: &Style) -> String {
-    let ProofReport { of, symptom, answer, runs, suite, .. } = report;
-    let (old, new): (Vec<&ProofRun>, Vec<&ProofRun>) = runs.iter().partition(|run| run.is_old);
     let mut doc = Document::default();
-    doc.heading("PROOF", &format!("{symptom} in {of}"));
-
-    let mut rows = Vec::from_iter(report.has_old.then(|| ("old build", counts(&old))));
-    rows.push(("new build", counts(&new)));
-    doc.fields(rows);
-    doc.item("  ", &meaning(report, &new));
-    doc.items("  note: ", report.notes);
-
-    // The old build is meant to fail, and the new one to pass.
-    for (runs, expected) in [(&new, ReplayOutcome::Clean), (&old, ReplayOutcome::Failed)] {
-        let is_odd = |run: &&&ProofRun| ![expected, ReplayOutcome::Clean].contains(&run.outcome);
-        let worst = runs.iter().filter(is_odd).min_by_key(|run| run.outcome as u8);
-        if let Some(run) = worst {
-            doc.gap();
-            doc.item(&format!("  {}: ", run.record.name), &run.finding());
-            let directory = words::directory(suite, &run.record);
-            doc.command("  Details: ", &format!("splitbrain report {directory}"));
-        }
-    }
+    describe(&mut doc, report.suite, report.notes);
 
     if let Some((place, yaml)) = &report.regression {
         doc.gap();
         doc.paragraph("", &format!("To keep it fixed, {place}:"));
         doc.code("yaml", yaml.lines().map(String::from).collect());
     }
-    verdict::last_line(&mut doc, suite.exit_code, answer.name());
+    verdict::last_line(&mut doc, report.suite.exit_code, &report.suite.exit_reason);
     doc.text(style)
 }
 
+/// Adds each build's counts and their meaning, if `suite` is a proof.
+pub(crate) fn describe(doc: &mut Document, suite: &SuiteRecord, notes: &[String]) {
+    let Some(goal) = &suite.plan.proof else { return };
+    let (old, new): (Vec<&RunRecord>, Vec<&RunRecord>) =
+        suite.runs.iter().partition(|run| proof::is_old(run));
+    doc.heading("PROOF", &format!("{} in {}", goal.symptom, goal.of));
+
+    let mut rows = Vec::new();
+    if goal.baseline == Baseline::OldBuild {
+        rows.push(("old build", counts(goal, &old)));
+    }
+    rows.push(("new build", counts(goal, &new)));
+    doc.fields(rows);
+
+    // A gap, such as an interruption, can overrule the answer.
+    let answer = proof::answer(goal, &suite.runs);
+    if answer.result() == suite.result {
+        doc.item("  ", &meaning(goal, answer, &new, suite));
+    }
+    doc.items("  note: ", notes);
+
+    // The old build is meant to fail, and the new one to pass.
+    for (runs, expected) in [(&new, Outcome::Clean), (&old, Outcome::Failed)] {
+        let outcome = |run: &&&RunRecord| proof::outcome(goal, run);
+        let odd = runs.iter().filter(|run| ![expected, Outcome::Clean].contains(&outcome(run)));
+        if let Some(run) = odd.min_by_key(outcome) {
+            doc.gap();
+            doc.item(&format!("  {}: ", run.name), &finding(goal, run));
+            doc.command(
+                "  Details: ",
+                &format!("splitbrain report {}", words::directory(suite, run)),
+            );
+        }
+    }
+}
+
+fn count(goal: &ProofGoal, runs: &[&RunRecord], outcome: Outcome) -> u64 {
+    runs.iter().filter(|run| proof::outcome(goal, run) == outcome).count() as u64
+}
+
 /// Counts a build's runs, as in `8 runs: 7 failed, 1 undecided`.
-fn counts(runs: &[&ProofRun]) -> String {
-    let count = |outcome: ReplayOutcome| {
-        let count = runs.iter().filter(|run| run.outcome == outcome).count();
-        (count > 0).then(|| format!("{count} {}", outcome.name()))
+fn counts(goal: &ProofGoal, runs: &[&RunRecord]) -> String {
+    let describe = |outcome: Outcome| {
+        let count = count(goal, runs, outcome);
+        (count > 0).then(|| format!("{count} {}", outcome_name(outcome)))
     };
-    let counts: Vec<String> = ReplayOutcome::ALL.into_iter().filter_map(count).collect();
+    let counts: Vec<String> = OUTCOMES.into_iter().filter_map(describe).collect();
     let total = units::counted(runs.len() as u64, "run");
     if counts.is_empty() { total } else { format!("{total}: {}", counts.join(", ")) }
 }
 
 /// Says what the counts prove, and what to do if that is too little.
-fn meaning(report: &ProofReport<'_>, new: &[&ProofRun]) -> String {
-    let doubtful = new.iter().filter(|run| run.outcome != ReplayOutcome::Clean).count();
-    let rate = HitRate { hits: doubtful as u64, of: new.len() as u64 };
+fn meaning(goal: &ProofGoal, answer: Answer, new: &[&RunRecord], suite: &SuiteRecord) -> String {
+    let [undecided, missed, clean] = [Outcome::Undecided, Outcome::MissedFault, Outcome::Clean]
+        .map(|outcome| count(goal, new, outcome));
+    let rate = HitRate { hits: undecided, of: undecided + clean };
     let percent = (rate.interval().1 * 100.0).ceil();
     let bound = format!("The new build fails in at most {percent} % of runs (95 % interval).");
 
-    match report.answer {
-        Answer::Fixed if report.has_old => {
+    match answer {
+        Answer::Fixed if goal.baseline == Baseline::OldBuild => {
             format!("Chance explains such a difference at most once in 100 times. {bound}")
         }
         Answer::Fixed => format!(
@@ -191,8 +149,9 @@ fn meaning(report: &ProofReport<'_>, new: &[&ProofRun]) -> String {
         ),
         Answer::NotFixed => "The new build still has the original failure.".to_string(),
         Answer::FailsDifferently => {
-            "The new build has another failure, which may hide the original one. If it is a separate \
-             bug, add the `known` entry from its report to the suite, and prove the fix again."
+            "The new build has another failure, which may hide the original one. Fix it too. If it is a \
+             separate bug that still lets the final checks run, you can add the `known` entry from its \
+             report to the suite, and prove the fix again."
                 .to_string()
         }
         Answer::OldDidNotFail => {
@@ -200,13 +159,24 @@ fn meaning(report: &ProofReport<'_>, new: &[&ProofRun]) -> String {
              the old build, or try other seeds with --fresh."
                 .to_string()
         }
-        Answer::Undecided if doubtful > 0 => {
-            format!("{bound} Undecided runs count against a fix, so remove their cause.")
+        Answer::Unchanged => {
+            "The new build has the same programs and settings as the build that failed, so its clean \
+             runs only show that the failure is rare. Rebuild the store, or name the old build with --old."
+                .to_string()
+        }
+        Answer::Undecided if undecided > 0 => {
+            "Undecided runs count against a fix, because the failure may hide in them. Remove their cause."
+                .to_string()
+        }
+        Answer::Undecided if missed > 0 && clean == 0 => {
+            "No replay had all the faults that led to the original failure. If the fix has changed what \
+             triggers a fault, update the test, and get a new failure from the old build."
+                .to_string()
         }
         Answer::Undecided => format!(
             "It takes more runs. To continue, repeat the command with --resume {}, and raise -n if \
              it was reached.",
-            words::quoted(&report.suite.directory)
+            words::quoted(&suite.directory)
         ),
     }
 }

@@ -3,7 +3,7 @@
 
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, units};
 
-use super::{database, run};
+use super::{database, proof, run};
 use crate::text::failure::causes::{self, Example};
 use crate::text::failure::story;
 use crate::text::failure::symptoms::Medium;
@@ -99,6 +99,10 @@ pub(crate) fn describe(
     detail: LoadDetail<'_>,
     medium: Medium,
 ) {
+    if suite.plan.proof.is_some() {
+        return proof::describe(doc, suite, &[]);
+    }
+
     let own = &*findings::without_alternatives(suite);
     let problems = problems(suite, medium);
     if medium == Medium::Screen && is_fragment(suite) {
@@ -177,7 +181,7 @@ fn tells_stories(suite: &SuiteRecord, medium: Medium) -> bool {
 
 /// Returns the runs to explain, with the worst run last.
 fn problems(suite: &SuiteRecord, medium: Medium) -> Vec<&RunRecord> {
-    if !tells_stories(suite, medium) {
+    if !tells_stories(suite, medium) || suite.plan.proof.is_some() {
         return Vec::new();
     }
     let mut runs: Vec<_> = suite.runs.iter().filter(|run| run.result != RunResult::Pass).collect();
@@ -194,7 +198,10 @@ fn passed(doc: &mut Document, suite: &SuiteRecord, detail: LoadDetail<'_>) {
     if !tests.is_empty() {
         // A later standard test may change settings, but only to make snapshots frequent.
         let mut named = tests.clone();
-        named.retain(|test| test.resources.is_some() || !suite.is_standard(test));
+        named.retain(|test| test.resources.is_some() || !test.id.test.is_standard);
+        if named.is_empty() {
+            named.push(tests[0]);
+        }
 
         let work = tests.iter().map(|run| outcomes::work_done(run)).sum();
         let operations = units::counted(work, words::unit_of_load(&tests));

@@ -8,19 +8,20 @@ use splitbrain_history::level::Level;
 use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_judge::verification::is_unverified;
 use splitbrain_record::{
-    Check, CheckName, FaultClass, Metric, Outcome, RunRecord, SuiteRecord, units,
+    Check, CheckName, FaultKind, FaultRecord, Metric, Outcome, RunRecord, SuiteRecord, units,
 };
 
 use crate::text::layout::document::Document;
 
 /// Returns a phrase for each guarantee that held in these runs.
 pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
+    let faults: BTreeSet<FaultKind> = runs.iter().flat_map(|run| run.verified().faults).collect();
     let verified = runs.iter().filter(|run| !is_unverified(run)).flat_map(|run| run.workloads());
     let verified: Vec<&RunRecord> = verified.collect();
     let runs: &[&RunRecord] = &runs.iter().flat_map(|run| run.workloads()).collect::<Vec<_>>();
 
     let mut all: Vec<_> = consistent(&verified).into_iter().collect();
-    all.extend(durable(&verified));
+    all.extend(durable(&verified, &faults));
     if !runs.iter().any(|run| may_have_diverged(run)) {
         all.extend(where_checked(
             "all replicas ended with the same data",
@@ -29,8 +30,11 @@ pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
         ));
     }
 
-    let with_faults: Vec<&RunRecord> =
-        runs.iter().copied().filter(|run| !run.faults.is_empty()).collect();
+    let with_faults: Vec<&RunRecord> = runs
+        .iter()
+        .copied()
+        .filter(|run| run.faults.iter().any(FaultRecord::took_effect))
+        .collect();
     let served = "the cluster served requests again after the faults";
     if !with_faults.iter().any(|run| is_unmet(run, &CheckName::Serving)) {
         all.extend(where_checked(served, &with_faults, is_serving));
@@ -108,8 +112,8 @@ fn consistent(runs: &[&RunRecord]) -> Option<String> {
 }
 
 /// Describes the verified writes, or returns `None` if any run may have lost a write. A run can
-/// pass despite a loss, if the loss is a known bug.
-fn durable(runs: &[&RunRecord]) -> Option<String> {
+/// pass despite a loss, if the loss is a known bug. `faults` are those under which the data was verified.
+fn durable(runs: &[&RunRecord], faults: &BTreeSet<FaultKind>) -> Option<String> {
     let runs: Vec<_> = runs.iter().filter(|run| run.commands.is_empty()).collect();
     if runs.is_empty() {
         return None;
@@ -125,8 +129,7 @@ fn durable(runs: &[&RunRecord]) -> Option<String> {
     let when = if were_restarted { " after restarting all nodes" } else { "" };
 
     // A kill leaves the page cache intact, so it says nothing about syncs.
-    let lost_power = runs.iter().any(|run| run.fault_classes.contains(&FaultClass::PowerFailure));
-    Some(if lost_power {
+    Some(if faults.contains(&FaultKind::PowerFailure) {
         format!("no lost writes, even after a power failure ({verified} verified{when})")
     } else {
         format!("no lost writes ({verified} verified{when}), but no power failure was tested")

@@ -15,7 +15,7 @@ use crate::text::layout::{theme, words};
 
 /// Adds the lines that `run` printed as the tests finished.
 pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
-    let width = name_width(suite.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+    let width = name_width(suite.runs.iter().map(|run| (run.title(), &run.purpose)));
     let mut lines: Vec<_> = suite.runs.iter().filter_map(|run| outcome_line(run, width)).collect();
 
     // A canary's control has no line of its own, but the user may have asked for just that run.
@@ -45,7 +45,7 @@ fn outcome_line(run: &RunRecord, name_width: usize) -> Option<String> {
         // The reason is too long for this line, so we print it further down.
         _ => String::new(),
     };
-    Some(format!("{}  {:name_width$}  {outcome}", words::result(run.result), run.name))
+    Some(format!("{}  {:name_width$}  {outcome}", words::result(run.result), run.title()))
 }
 
 /// Renders the line for a run that we will repeat because the machine was overloaded.
@@ -55,7 +55,7 @@ pub fn deferred_line(run: &RunRecord, name_width: usize, style: &Style) -> Strin
 }
 
 /// Returns how wide the name column must be in each [`test_line`] for these runs.
-pub fn name_width<'r>(runs: impl Iterator<Item = (&'r str, &'r Purpose)>) -> usize {
+pub fn name_width<'r>(runs: impl Iterator<Item = (String, &'r Purpose)>) -> usize {
     let listed = runs.filter(|(_, purpose)| matches!(purpose, Purpose::Test | Purpose::Canary));
     listed.map(|(name, _)| name.len()).max().unwrap_or(0).min(26)
 }

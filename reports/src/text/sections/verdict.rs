@@ -1,17 +1,12 @@
 //! The verdict, which is the last line on a screen.
 
 use splitbrain_judge::ExitCode;
-use splitbrain_record::{Purpose, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::findings;
 use crate::text::Style;
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
-
-/// Names the directory that keeps the first attempt at a repeated test.
-pub fn first_attempt(test: &str) -> String {
-    format!("{test}.first-attempt")
-}
 
 /// Renders an empty line and the verdict for an exit code.
 pub fn verdict(code: u8, reason: &str, style: &Style) -> String {
@@ -44,14 +39,14 @@ pub(crate) fn last_line(doc: &mut Document, code: u8, reason: &str) {
 
 /// Adds a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.
 pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
-    for first in &suite.repeated {
-        let why = first.why.lines().next().unwrap_or_default();
-        let note = format!(
-            "{} ran again alone, because its first attempt was short of CPU time and had no \
-             result: {why}. That attempt is in {}.",
-            first.name,
-            first_attempt(&first.name)
-        );
+    for earlier in splitbrain_judge::superseded(suite) {
+        let why = match earlier.result {
+            RunResult::Pass => "was scaled to outdated measurements".to_string(),
+            _ => format!("had no result: {}", earlier.why.lines().next().unwrap_or_default()),
+        };
+        let directory = earlier.id.superseded_directory();
+        let note =
+            format!("{} ran again. An earlier attempt, in {directory}, {why}.", earlier.name);
         doc.paragraph("Note: ", &note);
     }
 
@@ -67,7 +62,7 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
 
     // Missing runs and interrupts can decide a suite's result even though no run has that result.
     let deciding = suite.runs.iter().filter(|run| run.result == suite.result).count();
-    if words::was_stopped(suite) || deciding == 0 {
+    if words::was_stopped(suite) || deciding == 0 || suite.plan.proof.is_some() {
         return last_line(doc, suite.exit_code, &suite.exit_reason);
     }
 
@@ -86,7 +81,8 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
 
     // Name the failed tests if there are several, since some may have scrolled off the screen by now.
     let failed = suite.runs.iter().filter(|run| run.result == RunResult::Fail);
-    let names: Vec<&str> = failed.map(|run| run.name.as_str()).collect();
+    let mut names: Vec<String> = failed.map(RunRecord::title).collect();
+    names.dedup();
     if names.len() > 1 {
         doc.paragraph("Failed: ", &names.join(", "));
     }

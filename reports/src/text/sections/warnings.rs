@@ -70,7 +70,7 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     tests.retain(|test| test.workloads().any(|workload| !workload.remarks.is_empty()));
     // The standard suite's first tests show how the store fails over. Many later faults are meant
     // to be too short for that.
-    tests.retain(|test| test.resources.is_some() || !suite.is_standard(test));
+    tests.retain(|test| test.resources.is_some() || !test.id.test.is_standard);
 
     let mut warnings = Vec::new();
     for test in tests.iter().take(TESTS_MAX) {

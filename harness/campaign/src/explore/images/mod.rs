@@ -17,7 +17,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Crash, CrashImage, Examination, RunResult};
+use splitbrain_record::{Crash, CrashImage, Examination, RunResult, RunRole};
 use splitbrain_runner::images::{Cut, Cuts, ImageData, Imaging, Source};
 use splitbrain_runner::suite::plan::PlannedRun;
 
@@ -139,22 +139,19 @@ pub(super) struct ImageSearch {
     digests: HashSet<u64>,
     proposed: HashMap<String, Proposed>,
     /// The next image's number.
-    next: u64,
+    pub next: u64,
 }
 
 impl ImageSearch {
     /// Prepares to start or continue the search in `log`. Recordings from earlier sessions are
     /// gone, so a resumed search makes new ones, and begins with the classes that had the fewest turns.
     pub(super) fn new(space: &Space, log: &Log, is_posix: bool) -> ImageSearch {
-        let (first, step) = log.header.part;
-        let numbers = log
-            .images()
-            .filter_map(|(trial, _)| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok());
+        let (first, _) = log.header.part;
         let mut search = ImageSearch {
             duplicates: log.header.duplicate_images,
             is_posix,
             progress: vec![Progress::default(); space.subject.variants.len()],
-            next: numbers.max().map_or(first, |last| last + step),
+            next: log.next_number(image_number),
             ..ImageSearch::default()
         };
         for work in &mut search.lanes {
@@ -272,7 +269,7 @@ impl ImageSearch {
         let is_wanted = |digest| !must_be_new || self.digests.insert(origin.salted(digest));
         let built = origin.run.image(waiting.cut, examination, is_wanted);
         let built = built
-            .inspect_err(|error| tracing::error!("cannot read {}: {error}", origin.plan.name))
+            .inspect_err(|error| tracing::error!("cannot read {}: {error}", origin.plan.id))
             .ok()?;
 
         self.duplicates += u64::from(built.is_none() && examination == Examination::Audit);
@@ -289,10 +286,10 @@ impl ImageSearch {
     ) -> Proposal {
         let origin = &self.origins[waiting.origin];
         let variant = &space.subject.variants[origin.variant];
-        let name = format!("image-{:04}", self.next);
+        let id = origin.plan.id.with_role(RunRole::Image(self.next));
         self.next += log.header.part.1;
         self.proposed
-            .insert(name.clone(), Proposed { waiting, digest: origin.salted(data.digest), lane });
+            .insert(id.to_string(), Proposed { waiting, digest: origin.salted(data.digest), lane });
 
         let plan = if image.is_in_task {
             space
@@ -302,7 +299,7 @@ impl ImageSearch {
             PlannedRun { faults: Vec::new(), ..origin.plan.clone() }
         };
         let imaging = Some(Imaging::Recover(Box::new(image), Source::Recorded(Arc::new(data))));
-        Proposal { plan: PlannedRun { name, imaging, ..plan }, parts: vec![variant.name.clone()] }
+        Proposal { plan: PlannedRun { id, imaging, ..plan }, parts: vec![variant.name.clone()] }
     }
 
     /// Fills in the trial for a run on a crash image, and queues what follows from its result.
@@ -425,4 +422,9 @@ impl ImageSearch {
 /// has two: one for the `everyday` file operations, and one for those that only occur in transitions.
 fn transition_class(cut: Cut, everyday: &HashSet<u64>) -> Option<u64> {
     cut.transition.map(|kind| kind ^ u64::from(everyday.contains(&cut.class)))
+}
+
+/// Returns the number of a run on a crash image.
+pub(super) fn image_number(role: RunRole) -> Option<u64> {
+    if let RunRole::Image(number) = role { Some(number) } else { None }
 }

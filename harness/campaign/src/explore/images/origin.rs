@@ -7,18 +7,18 @@ use anyhow::Context as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Crash, FaultKind};
-use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::sparse::{Links, copy, on_disk};
 use splitbrain_runner::images::{Cuts, RecordedRun};
 use splitbrain_runner::suite::plan::PlannedRun;
 
 use crate::campaign::trial::Recording;
-use crate::campaign::{Campaign, Files, FinishedRun};
+use crate::campaign::{Files, FinishedRun};
 use crate::plans::space::Space;
 use crate::subject::Variant;
 
-/// The subdirectory where a search keeps its recordings while it runs.
-const RECORDINGS: &str = "recordings";
+/// The subdirectory where a search keeps its recordings while it runs. No test can have its name.
+const RECORDINGS: &str = ".recordings";
 
 /// A recorded run whose images we can test.
 pub(super) struct Origin {
@@ -141,8 +141,8 @@ fn missing_snapshot(run: &FinishedRun, space: &Space, variant: &Variant) -> Opti
 }
 
 /// Deletes a search's recordings, which may be large.
-pub(crate) fn remove_recordings(campaign: &Campaign<'_>) {
-    fs::remove_dir_all(campaign.batch.directory.path().join(RECORDINGS)).ok();
+pub(crate) fn remove_recordings(directory: &SuiteDirectory) {
+    fs::remove_dir_all(directory.path().join(RECORDINGS)).ok();
 }
 
 /// Moves a recorded run to where the campaign won't delete it, and returns the new path. If `files`

@@ -16,6 +16,7 @@ use splitbrain_testbed::process::Processes;
 
 use crate::run::loads;
 use crate::run::loads::prompt::Prompt;
+use crate::run::observers::loaded_files::watch_modules;
 use crate::run::setup::{self, setup};
 use crate::run::shared::context::Run;
 use crate::run::shared::fixed_ports;
@@ -57,6 +58,7 @@ pub(crate) async fn begin<'a>(
     // If faults hit the first start, or the nodes start from a crash image, we launch the nodes
     // later.
     let is_observed = setup.is_some() && (plan.hits_first_start() || plan.image().is_some());
+    watch_modules(plan, &target).await;
     let clock = plan.image().map_or_else(Clock::start, |image| Clock::resume(image.at));
 
     prepare_directory(&directory, plan, &target)?;

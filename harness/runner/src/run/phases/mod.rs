@@ -23,6 +23,7 @@ use self::audit::audit;
 use crate::run::observers::at_end::record_network;
 use crate::run::observers::at_end::record_regions;
 use crate::run::observers::data_location::watch_data;
+use crate::run::observers::loaded_files::record_modules;
 use crate::run::observers::outside_files::Places;
 use crate::run::observers::outside_files::locate_writes;
 use crate::run::observers::outside_files::watch_places;
@@ -62,6 +63,7 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
     wind_up(&run.events, unfinished).await;
     let finished = run.main_load().finish().await;
 
+    record_modules(run);
     let monitored = record_network(run).await;
     let fetched = run.cluster.fetch_logs().await;
     record_regions(run.plan, &run.cluster, &run.events);

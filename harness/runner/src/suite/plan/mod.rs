@@ -25,8 +25,8 @@ use splitbrain_history::level::Level;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
-    CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Purpose, RequiredEvidence,
-    StepId, Symptom,
+    CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Numbered, Purpose,
+    RequiredEvidence, RunId, RunRole, StepId, Symptom,
 };
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Membership;
@@ -58,11 +58,8 @@ pub use text::render;
 /// A run with all defaults filled in and all random choices made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedRun {
-    /// The run's name, which is unique among a suite's planned runs. Also used as the run directory
-    /// name.
-    pub name: String,
-    /// The name that `tests` in a known bug refers to, if the run has a different one.
-    pub test: Option<String>,
+    /// The run's identity, from which its name is derived.
+    pub id: RunId,
     /// Whether this is a test, a canary, or a run that supports a canary.
     pub purpose: Purpose,
     /// The store under test, with every setting filled in.
@@ -134,6 +131,11 @@ pub enum Observation {
 }
 
 impl PlannedRun {
+    /// Returns the run's name, which is unique among a suite's planned runs.
+    pub fn name(&self) -> String {
+        self.id.to_string()
+    }
+
     /// Returns whether the run shows how the store behaves when nothing goes wrong.
     pub fn is_baseline(&self) -> bool {
         self.observes.is_some() && self.faults.is_empty()
@@ -246,6 +248,18 @@ pub fn expand(
     seed: Seed,
     only: Option<&str>,
 ) -> Result<Vec<PlannedRun>, NoMatchingRun> {
+    expand_repeated(suite, kinds, seed, only, 1)
+}
+
+/// Like [`expand`], with each test planned several `times`. The repetitions get different plans, unless the
+/// test has its own seed.
+pub fn expand_repeated(
+    suite: &Suite,
+    kinds: &KnownTargets,
+    seed: Seed,
+    only: Option<&str>,
+    times: u32,
+) -> Result<Vec<PlannedRun>, NoMatchingRun> {
     // A malformed pattern matches nothing.
     let pattern = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
 
@@ -253,11 +267,14 @@ pub fn expand(
     for run in suite.tests.iter().filter(|run| pattern.matches(&run.name)) {
         // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
-        let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
-        // Canaries can share a fault-free run, so look for one that's already planned.
-        let supporting = supporting_runs(&main, &mut planned);
-        planned.push(main);
-        planned.extend(supporting);
+        for repetition in Numbered::all(times) {
+            let id = RunId { repetition, ..RunId::own(&run.name) };
+            let main = plan(suite, run, id, target.with_defaults(kinds), kinds, seed);
+            // Canaries can share a fault-free run, so look for one that's already planned.
+            let supporting = supporting_runs(&main, &mut planned);
+            planned.push(main);
+            planned.extend(supporting);
+        }
     }
 
     // If we skip any tests, we can't require the assertions, since a skipped test might be what
@@ -288,14 +305,14 @@ fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<Plann
         if is_same_without_faults(run, canary)
             && let Purpose::FaultFree { shared_with: others, .. } = &mut run.purpose
         {
-            others.push(canary.name.clone());
+            others.push(canary.name());
             return vec![control];
         }
     }
 
     let fault_free = PlannedRun {
-        name: fault_free_name(&canary.name),
-        purpose: Purpose::FaultFree { of: canary.name.clone(), shared_with: Vec::new() },
+        id: canary.id.with_role(RunRole::FaultFree),
+        purpose: Purpose::FaultFree { of: canary.name(), shared_with: Vec::new() },
         duration: canary.duration.min(limits::FAULT_FREE),
         backup: None,
         faults: Vec::new(),
@@ -318,8 +335,8 @@ fn is_same_without_faults(run: &PlannedRun, other: &PlannedRun) -> bool {
 /// Returns a canary's control: the same run on the `protected` target, where it must pass.
 fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
     PlannedRun {
-        name: control_name(&canary.name),
-        purpose: Purpose::Control { of: canary.name.clone() },
+        id: canary.id.with_role(RunRole::Control),
+        purpose: Purpose::Control { of: canary.name() },
         target: protected.clone(),
         gates: Gates::default(),
         liveness: None,
@@ -344,20 +361,15 @@ fn needs_fault_free_run(canary: &PlannedRun) -> bool {
     }
 }
 
-/// Returns the name for a canary's control.
-pub fn control_name(canary: &str) -> String {
-    format!("{canary}-control")
-}
-
-/// Returns the name for a canary's fault-free run.
-pub fn fault_free_name(canary: &str) -> String {
-    format!("{canary}-fault-free")
+/// Returns the names for a canary's control and its fault-free run.
+pub fn supporting_names(canary: &str) -> [String; 2] {
+    [RunRole::Control, RunRole::FaultFree]
+        .map(|role| RunId::own(canary).with_role(role).to_string())
 }
 
 fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
     let names: Vec<&str> = suite.tests.iter().map(|run| run.name.as_str()).collect();
-    let is_its_canary =
-        |name: &&&str| [control_name(name), fault_free_name(name)].contains(&pattern.to_string());
+    let is_its_canary = |name: &&&str| supporting_names(name).contains(&pattern.to_string());
     let help = match (names.iter().find(is_its_canary), nearest(pattern, names.iter().copied())) {
         (Some(canary), _) => format!("`{pattern}` runs with its canary: choose `{canary}`"),
         (None, Some(name)) => format!("did you mean `{name}`?"),
@@ -376,12 +388,13 @@ fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
 fn plan(
     suite: &Suite,
     run: &Run,
+    id: RunId,
     target: TargetSpec,
     kinds: &KnownTargets,
     seed: Seed,
 ) -> PlannedRun {
     let Defaults { clients, rate, duration, timeout, checks } = run.load(suite);
-    let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
+    let seed = run.seed.unwrap_or_else(|| seed.child(&id.to_string()));
     let Run { workload, alongside, .. } = run.adapted_to(&target, kinds);
 
     // A saved plan already lists its target's bugs.
@@ -394,8 +407,7 @@ fn plan(
     known.extend(shared.filter(|bug| bug.applies_to(&run.name) && !run.known.contains(bug)));
 
     PlannedRun {
-        name: run.name.clone(),
-        test: None,
+        id,
         purpose: match run.expect {
             Expect::Pass => Purpose::Test,
             _ => Purpose::Canary,
@@ -585,7 +597,7 @@ impl PlannedRun {
             accept_bugs: false,
             known: Vec::new(),
             tests: vec![Run {
-                name: self.name.clone(),
+                name: self.name(),
                 target: Some(self.target.clone()),
                 workload: self.workload.clone(),
                 alongside: self.alongside.clone(),

@@ -26,7 +26,7 @@ impl fmt::Display for PlannedRun {
             Purpose::Control { of } => format!("  (control of {of})"),
             Purpose::FaultFree { of, .. } => format!("  (fault-free run of {of})"),
         };
-        writeln!(f, "{}{purpose}", self.name)?;
+        writeln!(f, "{}{purpose}", self.id)?;
 
         for (name, value) in self.rows() {
             write_wrapped(f, &format!("  {name:<10}"), &value)?;

@@ -41,9 +41,11 @@ fn a_written_plan_plans_to_the_same_run_whatever_the_seed_of_the_replay() {
             let replayed = plan(&parsed(&text), seed + 1);
             let expected = match run.purpose {
                 Purpose::Test | Purpose::Canary => run,
-                Purpose::Control { .. } | Purpose::FaultFree { .. } => {
-                    PlannedRun { purpose: Purpose::Test, ..run }
-                }
+                Purpose::Control { .. } | Purpose::FaultFree { .. } => PlannedRun {
+                    id: splitbrain_record::RunId::own(&run.name()),
+                    purpose: Purpose::Test,
+                    ..run
+                },
             };
             assert_eq!(replayed[0], expected, "{text}");
         }
@@ -124,7 +126,7 @@ fn every_node_is_drawn_by_some_seed() {
 #[test]
 fn a_canary_gets_a_control_and_shares_its_fault_free_run() {
     let suite = parsed(builtin().1);
-    let names: Vec<String> = plan(&suite, 1).into_iter().map(|run| run.name).collect();
+    let names: Vec<String> = plan(&suite, 1).into_iter().map(|run| run.name()).collect();
     let at = names.iter().position(|name| name == "canary-two-leaders").unwrap();
     assert_eq!(
         names[at..],
@@ -145,8 +147,8 @@ fn a_canary_gets_a_control_and_shares_its_fault_free_run() {
     assert_eq!(fault_free.target, canary.target);
     assert!(fault_free.faults.is_empty());
     let shared_with = vec!["canary-paused-leader".to_string()];
-    assert_eq!(fault_free.purpose, Purpose::FaultFree { of: canary.name.clone(), shared_with });
-    assert_eq!(control.purpose, Purpose::Control { of: canary.name.clone() });
+    assert_eq!(fault_free.purpose, Purpose::FaultFree { of: canary.name(), shared_with });
+    assert_eq!(control.purpose, Purpose::Control { of: canary.name() });
 }
 
 #[test]
@@ -163,7 +165,7 @@ fn canaries_with_different_guarantees_or_regions_share_no_fault_free_run() {
 fn shares_fault_free_run(change: impl FnOnce(&mut Run)) -> bool {
     let mut suite = parsed(builtin().1);
     change(suite.tests.iter_mut().find(|run| run.name == "canary-paused-leader").unwrap());
-    plan(&suite, 1).iter().all(|run| run.name != "canary-paused-leader-fault-free")
+    plan(&suite, 1).iter().all(|run| run.name() != "canary-paused-leader-fault-free")
 }
 
 #[test]
@@ -177,7 +179,7 @@ fn a_pattern_selects_runs_and_a_canary_brings_its_control_along() {
     let suite = parsed(builtin().1);
     let names = |only| {
         let runs = expand(&suite, &kinds(), Seed(1), Some(only)).unwrap();
-        runs.into_iter().map(|run| run.name).collect::<Vec<_>>()
+        runs.into_iter().map(|run| run.name()).collect::<Vec<_>>()
     };
     assert_eq!(names("leader-*"), ["leader-killed", "leader-paused", "leader-cut-off"]);
     assert_eq!(names("mi?ed"), ["mixed"]);

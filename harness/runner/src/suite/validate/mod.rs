@@ -112,7 +112,7 @@ fn check_unique_name(
 ) {
     let mut needed = vec![run.name.clone()];
     if run.expect != Expect::Pass {
-        needed.extend([plan::control_name(&run.name), plan::fault_free_name(&run.name)]);
+        needed.extend(plan::supporting_names(&run.name));
     }
 
     for name in needed {

@@ -88,7 +88,7 @@ impl<'a> Faults<'a> {
         let plan = PlannedRun { duration, faults: self.planned, ..self.workload.plan.clone() };
 
         let header = ["the faults that were given to `splitbrain cluster up`".to_string()];
-        self.workload.directory.write_plan(&plan.to_suite(&plan.name), &header)
+        self.workload.directory.write_plan(&plan.to_suite(&plan.name()), &header)
     }
 
     /// Sets each active fault's duration to how long it has lasted so far.

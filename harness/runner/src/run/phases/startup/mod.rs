@@ -67,7 +67,7 @@ async fn await_serving(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::
         await_ready(run.main_workload()).await?;
         let processes = loaded_files::processes(run).await;
         preflight(run).await?;
-        loaded_files::record_loaded_files(run, &processes).await;
+        loaded_files::record_programs(run, &processes).await;
         Ok(())
     };
     unless_interrupted(run, prepare).await

@@ -6,7 +6,7 @@
 
 /// A test of whether an event has the `high` or the `low` probability.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SequentialTest {
+pub struct SequentialTest {
     low: f64,
     high: f64,
     /// The log-likelihood ratio at which we decide.
@@ -17,13 +17,13 @@ pub(crate) struct SequentialTest {
 
 impl SequentialTest {
     /// Starts a test. Either decision is wrong with a probability below `error / (1 - error)`.
-    pub(crate) fn new(low: f64, high: f64, error: f64) -> SequentialTest {
+    pub fn new(low: f64, high: f64, error: f64) -> SequentialTest {
         SequentialTest { low, high, bound: ((1.0 - error) / error).ln(), log_ratio: 0.0 }
     }
 
     /// Adds one observation. Once the test reaches a decision, returns whether the probability is
     /// the high one.
-    pub(crate) fn observe(&mut self, happened: bool) -> Option<bool> {
+    pub fn observe(&mut self, happened: bool) -> Option<bool> {
         let SequentialTest { low, high, .. } = *self;
         self.log_ratio += if happened { high / low } else { (1.0 - high) / (1.0 - low) }.ln();
         (self.log_ratio.abs() >= self.bound).then_some(self.log_ratio > 0.0)

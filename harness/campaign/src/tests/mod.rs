@@ -1,0 +1,10 @@
+//! Tests the strategies with scripted results, without starting any processes.
+//!
+//! `machine` stands in for the clusters, and `project` for a user's directory and commands.
+
+mod machine;
+mod project;
+mod proofs;
+mod sequences;
+mod standard;
+mod suites;
