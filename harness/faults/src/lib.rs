@@ -47,7 +47,7 @@ use std::time::Duration;
 pub use acknowledgements::Acknowledgements;
 pub use action::{Action, ActivePeriod, Evidence, FaultContext, NoEffect, ResolvedFault};
 pub use final_restart::final_restart;
-pub use injector::{Injection, Injector};
+pub use injector::{DueSteps, Injection, Injector};
 pub use needs::{
     Feature, InRandomPlans, Needs, Prerequisite, Refusal, VictimKinds, unsupported_kinds,
 };

@@ -22,7 +22,8 @@ use splitbrain_record::{FaultId, OnData};
 use splitbrain_testbed::{NodeChange, ProcessInfo, Testbed};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 
-use super::schedule::PlannedFault;
+use super::schedule::{End, PlannedFault};
+use super::trigger::EventKind;
 use super::{ResolvedFault, Skip};
 
 /// The part of a node that a fault holds while it is active.
@@ -90,6 +91,8 @@ pub(super) struct Claim {
     interrupts_call: bool,
     destroys_data: bool,
     is_optional: bool,
+    /// Whether the fault lasts until another one is healed.
+    awaits_heal: bool,
     /// `None` unless the fault starts at a fixed time.
     planned: Option<PlannedPeriod>,
 }
@@ -114,6 +117,8 @@ impl Claim {
             interrupts_call: is_at_call && (needs.kills || needs.fails_call),
             destroys_data: needs.data.is_some_and(OnData::is_destructive),
             is_optional: fault.optional,
+            awaits_heal: matches!(&fault.end, End::Until { condition, .. }
+                if condition.trigger.as_ref().is_some_and(|it| it.event == EventKind::FaultHealed)),
             planned: fault.fixed_start().map(period),
         }
     }
@@ -495,6 +500,13 @@ impl Reservation {
             .borrow()
             .values()
             .all(|holder| holder.is_healing || holder.claim.id == self.claim.id)
+    }
+
+    /// Returns whether another fault is active that will end by itself, and not with a heal such as ours.
+    pub(super) fn is_worth_waiting(&self) -> bool {
+        let holders = self.all.holders.borrow();
+        let mut others = holders.values().filter(|holder| holder.claim.id != self.claim.id);
+        others.any(|holder| !holder.is_healing && !holder.claim.awaits_heal)
     }
 
     /// Lets other faults kill `nodes`.

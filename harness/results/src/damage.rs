@@ -92,6 +92,8 @@ mod tests {
         run.record_damage(NODE, &losses).unwrap();
 
         let withheld: Vec<_> = run.review_secrets().unwrap().into_keys().collect();
+        assert!(RunDirectory::is_own_copy("nodes/n1/damaged-1/log".as_ref()));
+        assert!(!RunDirectory::is_own_copy("nodes/n1/wal/damaged-1".as_ref()));
         assert_eq!(withheld, ["nodes/n1/damaged-1", "nodes/n1/data", "nodes/n1/disk/damaged"]);
         run.remove_data().unwrap();
         assert!(withheld.iter().all(|path| !run.path().join(path).exists()));

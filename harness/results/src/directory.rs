@@ -390,6 +390,17 @@ impl RunDirectory {
         self.node(node).join(DATA)
     }
 
+    /// Returns whether a path inside a run is in one of the copies that we make of a node's files.
+    pub fn is_own_copy(path: &Path) -> bool {
+        let mut names = path.iter().map(|name| name.to_string_lossy());
+        match (names.next().as_deref(), names.nth(1).as_deref()) {
+            (Some("nodes"), Some(name)) => {
+                [FROZEN, DISK].contains(&name) || name.starts_with(DAMAGED)
+            }
+            (first, _) => first.is_some_and(|name| [IMAGE, RECORDING].contains(&name)),
+        }
+    }
+
     /// Returns the file with a node's command line.
     pub fn command(&self, node: NodeId) -> PathBuf {
         self.node(node).join("command.txt")

@@ -59,6 +59,8 @@ pub enum NodeChange {
     /// From now on, blame the fault if the running process stops safely, or a later one exits with
     /// an error.
     ExpectExit,
+    /// None of the node's calls has failed since [`NodeChange::ExpectExit`], so it had no reason to stop.
+    Spared,
     /// End [`NodeChange::ExpectExit`], restart the node if it has exited or refuses requests, and
     /// wait until it is ready.
     Revive,

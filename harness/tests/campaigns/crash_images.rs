@@ -61,7 +61,7 @@ fn a_correct_store_passes_and_the_report_counts_its_images() {
 fn a_search_begins_with_a_task_and_still_tries_other_moments() {
     needs!(Fuse, Namespaces);
     let task = r#"tasks: { mark: { steps: ['sh -c "sleep 0.5; echo >>{data}.marks"'], observe: 'sh -c "touch {data}.marks; wc -l <{data}.marks"' } }"#;
-    let (directory, _) = search(crashable_toy().target(task), "-n 12", PASS);
+    let (directory, _) = search(crashable_toy().with_positions().target(task), "-n 12", PASS);
 
     let log = fs::read_to_string(directory.path().join("runs/latest/campaign.jsonl")).unwrap();
     let trials = log.lines().skip(1).map(|line| serde_json::from_str::<Trial>(line).unwrap());

@@ -168,7 +168,7 @@ impl Testbed for StoreNode {
                 self.spawn().await;
                 self.await_ready().await;
             }
-            NodeChange::ExpectExit => {}
+            NodeChange::ExpectExit | NodeChange::Spared => {}
             NodeChange::Revive => {
                 let deadline = tokio::time::Instant::now() + TIMEOUT;
                 while !self.is_ready(node).await {

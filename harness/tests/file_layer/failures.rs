@@ -51,7 +51,7 @@ fn a_failure_after_an_unsupported_call_names_the_call() {
     unsynced_store("fallocate -l 8192 data/x").ends(FAIL, &["lost-write fail"]);
     unsynced_store("fallocate -l 8192 data/x; fallocate --collapse-range -l 4096 data/x")
         .ends(ENVIRONMENT, &["does not support fallocate(FALLOC_FL_COLLAPSE_RANGE)"]);
-    unsynced_store("touch x; mv x data/x").ends(ENVIRONMENT, &["rename() into or out of"]);
+    unsynced_store("touch x; ln x data/x || true").ends(ENVIRONMENT, &["rename() into or out of"]);
 }
 
 #[test]
@@ -74,4 +74,14 @@ fn a_store_may_have_more_files_than_the_layer_has_descriptors() {
         command.args(["--", "sh", "-ec", script]).current_dir(&directory).output().unwrap();
 
     assert!(output.status.success() && output.stdout == b"kept\n", "{output:?}");
+}
+
+#[test]
+fn a_timer_signal_does_not_interrupt_a_rename() {
+    needs!(Fuse, Seccomp);
+    let renames = "import os, signal; signal.signal(signal.SIGALRM, lambda *_: None); \
+                   signal.setitimer(0, 0.0002, 0.0002); open('data/a', 'w'); \
+                   [(os.rename('data/a', 'data/b'), os.rename('data/b', 'data/a')) for _ in range(500)]; \
+                   signal.setitimer(0, 0)";
+    unsynced_store(&format!("python3 -c \"{renames}\" || exit 1")).ends(FAIL, &["lost-write fail"]);
 }

@@ -3,8 +3,8 @@
 usage: flawed_store.py LISTEN DATA FLAWS_FILE
 
 After a restart, `locked-key` refuses writes to the register r0, `dead` refuses every request, `crash` exits,
-and `panic` loses a thread and then refuses every request. `outside` keeps an encoded log in the
-working directory. Its status always claims to lead term 2.
+`says` exits with the text in the file `words`, and `panic` loses a thread and then refuses every request.
+`outside` keeps an encoded log in the working directory. Its status always claims to lead term 2.
 """
 
 import base64
@@ -22,6 +22,8 @@ ACTIVE = FLAWS if LOG.exists() else []
 
 if "crash" in ACTIVE:
     sys.exit("fatal: cannot open the index")
+if "says" in ACTIVE:
+    sys.exit(Path(FLAWS_FILE).with_name("words").read_text())
 if "panic" in ACTIVE:
     print("thread 'apply' panicked at src/log.rs:7:1:\nno entry 17", file=sys.stderr, flush=True)
 

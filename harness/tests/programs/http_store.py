@@ -12,6 +12,7 @@ tls        serves HTTPS, with the certificate and the key in server.pem
 err        after 30 writes, refuses every third with 200 {"Err": ...}
 careless   ignores If-Match
 hashes     uses a hash of the value as its ETag
+shared     gives every key a new ETag at each write
 conflicts  refuses an outdated version with a bare 409
 tears      stores half of every fifth batch, and responds with status 500
 stumbles   stores all or none of every fifth batch, and responds with status 500
@@ -104,6 +105,8 @@ class Handler(BaseHTTPRequestHandler):
         values[key] = value
         version = hashlib.sha256(value.encode()).hexdigest() if "hashes" in habits else number
         versions[key] = f'"{version}"'
+        if "shared" in habits:
+            versions.update(dict.fromkeys(versions, versions[key]))
         self.reply(202 if "accepted" in habits else 200, {"stored": True})
 
     def batch(self, body: str) -> None:

@@ -102,7 +102,7 @@ def append(key, value):
 
 def sync_log():
     """syncs=REACTION: syncs every entry. If that fails, it ignores the error, turns read-only, closes
-    its port, hangs, or ends with this exit code or signal."""
+    its port, hangs, corrupts its heap, or ends with this exit code or signal."""
     try:
         os.fsync(log_file.fileno())
     except OSError as error:
@@ -110,6 +110,9 @@ def sync_log():
         print(f"cannot sync the log: {error}", flush=True)
         if reaction == "ignore":
             return
+        if reaction == "corrupt":
+            print("realloc(): invalid pointer", file=sys.stderr, flush=True)
+            end("SIGABRT")
         if reaction == "hang":
             threading.Event().wait()
         if reaction == "close":
@@ -375,6 +378,10 @@ class Handler(BaseHTTPRequestHandler):
             requests["flaky"] += 1
             if requests["flaky"] % 8:
                 return self.reply(503, {"error": "broken-pipe"})
+        # hangs-after-pause: once it is resumed, a node lets every write hang until it is restarted.
+        if requests["resumed"] and kind == "write":
+            time.sleep(3)
+            return self.reply(504, {"error": "unknown"})
         # throttles: a follower refuses every other ordinary read.
         if "throttles" in FLAWS and not IS_LEADER and kind == "read" and not request.get("local"):
             requests["throttled", request["key"]] += 1
@@ -471,6 +478,8 @@ if "rewrites-on-stop" in FLAWS:
 # exit-after-pause=END: ends with that exit code half a second after it is resumed.
 if "exit-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: threading.Timer(0.5, end, [FLAWS["exit-after-pause"]]).start())
+if "hangs-after-pause" in FLAWS:
+    signal.signal(signal.SIGCONT, lambda *_: requests.update(["resumed"]))
 # panic-after-pause: crashes when it is resumed.
 if "panic-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: panic("the lease has expired"))

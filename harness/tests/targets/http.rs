@@ -150,6 +150,12 @@ fn a_correct_store_gets_outdated_versions_and_each_refusal_is_a_mismatch() {
     }
 }
 
+#[test]
+fn an_etag_may_change_although_the_value_does_not() {
+    let test = "workload: { register: { keys: 8, compare-and-sets: 50 } }, clients: 8, rate: 300";
+    ends(directory_with_store().path(), &suite(&with_habits("shared"), test), PASS, &[]);
+}
+
 /// Returns a suite whose target has a `transaction` with only this step.
 fn with_batches(habits: &str, step: &str, test: &str) -> String {
     let request = format!(

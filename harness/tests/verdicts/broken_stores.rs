@@ -76,7 +76,7 @@ fn integers_that_come_back_as_doubles_pass() {
 #[ignore = "long"]
 fn empty_bodies_pass_if_the_description_reads_no_field_from_them() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").flaw("terse");
-    toy.instead_of("      done: { /swapped: true }\n", "").ends(PASS, &[]);
+    toy.instead_of("done: { /swapped: true }", "refused: { status: 409 }").ends(PASS, &[]);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use crate::support::exit_codes::{FAIL, PASS, UNDECIDED, USAGE};
 use crate::support::flawed::{KILL, KNOWN_CRASH, Project};
+use crate::support::toy::Toy;
 
 /// Returns the entries for `known` on a screen whose lines have been joined.
 fn entries(screen: &str) -> Vec<String> {
@@ -113,4 +114,38 @@ fn conformance_takes_its_target_from_a_suite_without_tests() {
     project.write("suite.yaml", "suite: mine\ntarget: { run: 'false', driver: 'false' }\n");
 
     project.ends("driver conform suite.yaml", 4, &[]);
+}
+
+#[test]
+fn the_printed_entry_for_a_crash_covers_no_other_crash() {
+    let project = Project::new("says", "", KILL);
+    project.write("words", "AssertionError");
+    let screen = project.ends("run suite.yaml", FAIL, &[]);
+    project.append("suite.yaml", &format!("known: [{}]", entries(&screen).join(", ")));
+    project.ends("run suite.yaml", UNDECIDED, &["Known bugs that appeared"]);
+
+    project.write("words", "AssertionError: the checksum is wrong");
+    project.ends("run suite.yaml", FAIL, &[]);
+}
+
+#[test]
+fn a_crash_that_gives_no_reason_is_quoted_but_gets_no_entry() {
+    let project = Project::new("says", "", KILL);
+    project.write("words", "the manifest is missing");
+
+    let screen =
+        project.ends("run suite.yaml", FAIL, &["last line was \"the manifest is missing\""]);
+    assert_eq!(entries(&screen), [""; 0]);
+}
+
+#[test]
+fn a_known_crash_does_not_waive_a_fault_that_had_missed_before_it() {
+    needs!(Fuse);
+    let faults = "power-failure: { node: n1, at: 1s, for: 100ms } }, { pause: { node: n1, at: 3s, for: 100ms }";
+    let toy = Toy::new()
+        .flaw("panic-after-pause")
+        .run("duration: 4s")
+        .run(&format!("faults: [{{ {faults} }}]"))
+        .run("known: [{ symptoms: no-crash, message: the lease has expired, issue: number-7 }]");
+    toy.ends(UNDECIDED, &["Known bugs that appeared", "faults-took-effect UNKNOWN"]);
 }

@@ -26,7 +26,8 @@ fn paged() -> Toy {
 fn a_list_that_is_cut_short_is_undecided_and_names_the_next_step() {
     let toy = paged().run("stop: on-violation");
 
-    let report = toy.ends(UNDECIDED, &["was cut short at 30 elements", "`next`", "by-key"]);
+    let report =
+        toy.ends(UNDECIDED, &["was cut short at 30 elements", "`next`", "stopped growing"]);
     assert!(!report.contains("stale"), "{report}");
 }
 

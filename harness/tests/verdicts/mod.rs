@@ -10,4 +10,5 @@ mod listings;
 mod safe_stops;
 mod same_result;
 mod shards;
+mod stuck_nodes;
 mod user_checks;

@@ -59,3 +59,23 @@ fn a_node_that_ignores_the_error_loses_writes() {
     needs!(Fuse);
     after_failed_sync("ignore").fails_for("lost-write");
 }
+
+#[test]
+fn an_abort_for_corrupted_memory_is_no_safe_stop() {
+    needs!(Fuse);
+    after_failed_sync("corrupt").ends(FAIL, &["no-crash BROKEN", "realloc(): invalid pointer"]);
+}
+
+#[test]
+fn an_exit_is_no_safe_stop_if_no_call_has_failed() {
+    needs!(Fuse);
+    // The store never syncs, and exits for a reason of its own while its syncs would fail.
+    let faults = "faults: [{ pause: { node: n1, at: 500ms, for: 100ms } }, \
+                  { disk-error: { node: n1, on: syncs, at: 700ms, for: 3s } }]";
+    Toy::new()
+        .command("python3 toy_store.py {node} {client} {peer} --flaw data-directory={data}")
+        .flaw("exit-after-pause=1")
+        .run("duration: 4s")
+        .run(faults)
+        .ends(FAIL, &["no-crash BROKEN"]);
+}

@@ -127,6 +127,5 @@ fn explore_check_and_replay_agree_on_a_known_bug() {
 #[ignore = "long"]
 fn a_run_that_the_machine_left_undecided_is_repeated_once() {
     let toy = Toy::new().flaw("starve-harness=2").run("duration: 4s").run("timeout: 3s");
-    toy.run("liveness: 1500ms")
-        .ends(UNDECIDED, &["BUSY only", "only ran again.", "gate progress"]);
+    toy.run("liveness: 1500ms").ends(UNDECIDED, &["BUSY only", "only ran again.", "gate progress"]);
 }

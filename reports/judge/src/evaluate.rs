@@ -115,9 +115,7 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let checked = RunRecord { checks, findings, verdict, judgements, recheck, ..measured };
     let mut record = fold::decided(excuses::apply_alone(checked));
 
-    if record.result != RunResult::Pass {
-        record.remarks.extend(panics);
-    }
+    record.remarks.extend(panics);
     if record.result == RunResult::Fail && verdict == Verdict::Fail {
         record.levels = describe_levels(history, &record.judgements);
     }

@@ -5,15 +5,18 @@
 //! lost write, the row `canary` tolerates the loss and waives the check `final-reads`.
 
 use consistency_checker::final_state::agreement;
+use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind::{Divergence, LostWrite};
 use splitbrain_record::CheckName::*;
 use splitbrain_record::{
-    Cause, Check, CheckName, Excuse, Expect, Finding, KnownBug, Metric, Outage, Provocation,
-    Purpose, RunRecord, Symptom,
+    Cause, Check, CheckName, Excuse, Expect, FaultRecord, Finding, KnownBug, Metric, Outage,
+    Provocation, Purpose, RunRecord, Symptom,
 };
 
+use crate::checks::schedule::may_follow;
 use crate::findings::consequences::{explains, follows_from_canary};
 use crate::findings::describe::breaks;
+use crate::measure::END;
 
 /// One excuse, and where it applies.
 struct Row {
@@ -159,6 +162,11 @@ impl Scene<'_> {
 }
 
 fn is_predicted(finding: &Finding, scene: &Scene<'_>) -> bool {
+    let is_listed = scene.run.expect.symptom().as_ref() == Some(&finding.symptom)
+        || scene.run.may_break.contains(&finding.symptom);
+    if finding.is_lost_delete && !is_listed {
+        return scene.predicts(&Symptom::Anomaly(LostWrite));
+    }
     scene.predicts(&finding.symptom)
 }
 
@@ -200,9 +208,17 @@ fn is_spoiled_by_known_bug(check: &Check, scene: &Scene<'_>) -> bool {
         _ => {
             cause.outage.is_some()
                 && (LOAD_AND_LIVENESS.contains(&check.name) || check.name == FaultsTookEffect)
+                && may_follow(&check.name, &scene.run.faults, appeared(cause, scene.run))
         }
     };
     is_up_to_the_store(check) && scene.known().any(is_spoiled_by)
+}
+
+/// Returns when a finding's outage began. A stall is only proven later, so we take the last heal.
+fn appeared(cause: &Finding, run: &RunRecord) -> Micros {
+    let proven = cause.proven.unwrap_or(END);
+    let ends = run.faults.iter().filter_map(FaultRecord::ended).filter(|ended| *ended <= proven);
+    if cause.symptom == Symptom::Check(NoCrash) { proven } else { ends.max().unwrap_or(proven) }
 }
 
 /// Returns whether a known bug kept the store from responding to the audit. After a crash that leaves a

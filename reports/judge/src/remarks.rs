@@ -16,7 +16,7 @@ use splitbrain_record::{FaultEnding, Finding};
 
 use crate::facts::Facts;
 use crate::findings::crashes::{Crash, Sign};
-use crate::findings::template;
+use crate::findings::{disk_error_in, template};
 use crate::measure::{Window, leaders, repeated_write};
 use crate::wording;
 
@@ -47,30 +47,39 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
             "{node} did not shut down in time, so it was not restarted; if it is only slow, raise `timeouts.stop`"
         )
     }));
-    remarks.extend(safe_stop(run));
+    remarks.extend(safe_stops(run));
     remarks.extend(unfinished_test(run));
     remarks.extend(extension(run));
     remarks
 }
 
+const AFTER_DISK_ERROR: &str = "after a disk error, and was restarted";
+const THREAD_FAILED: &str = "a thread on ";
+
+/// Returns whether a remark quotes a safe stop or a panic, which a user must see even after a pass.
+pub fn quotes_the_store(remark: &str) -> bool {
+    remark.contains(AFTER_DISK_ERROR) || remark.starts_with(THREAD_FAILED) || remark == PANIC_ADVICE
+}
+
 const PANIC_ADVICE: &str = "if such a line always means a bug, add a part of it to the target, as in \
                             `crash: [panicked at]`, and it fails a test at once";
 
-/// Quotes the first panics that the nodes' runtimes reported, and that are no finding. Beside a failure,
-/// a thread that has died is often its cause.
+/// Quotes the distinct panics that the nodes' runtimes reported, and that are neither a finding nor a safe
+/// stop. Beside a failure, a thread that has died is often its cause.
 pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
-    const QUOTED_MAX: usize = 2;
+    const QUOTED_MAX: usize = 8;
 
     let is_told = |line: &String| {
         let mut messages = run.crashes_found.iter().filter_map(|crash| crash.message.as_deref());
         messages.any(|message| template(message) == template(line))
+            || (disk_error_in(line).is_some() && !safe_stops(run).is_empty())
     };
     let mut templates = BTreeSet::new();
     let panics = run.crashes.iter().filter_map(|crash| match &crash.sign {
         Sign::Log { line, .. }
             if !is_told(line) && template(line).is_some_and(|new| templates.insert(new)) =>
         {
-            Some(format!("a thread on {} failed with \"{line}\"", crash.node))
+            Some(format!("{THREAD_FAILED}{} failed with \"{line}\"", crash.node))
         }
         _ => None,
     });
@@ -94,22 +103,16 @@ fn extension(run: &Facts<'_>) -> Option<String> {
     Some(format!("the load was extended to {length} for more evidence: {lack}"))
 }
 
-/// Describes the first safe stop, and counts the others.
-fn safe_stop(run: &Facts<'_>) -> Option<String> {
-    let mut stops = run.events.iter().filter_map(|record| match &record.event {
-        Event::SafeStop { node, how, line } => Some((node, how, line)),
-        _ => None,
+/// Describes each distinct safe stop.
+fn safe_stops(run: &Facts<'_>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    let stops = run.events.iter().filter_map(|record| {
+        let Event::SafeStop { node, how, line } = &record.event else { return None };
+        let logged = line.as_ref().map(|line| format!("; it logged \"{line}\""));
+        seen.insert((how, line.as_deref().and_then(template)))
+            .then(|| format!("{node} {how} {AFTER_DISK_ERROR}{}", logged.unwrap_or_default()))
     });
-    let (node, how, line) = stops.next()?;
-
-    let mut remark = format!("{node} {how} after a disk error, and was restarted");
-    if let others @ 1.. = stops.count() as u64 {
-        remark += &format!(" ({} followed)", units::counted(others, "more safe stop"));
-    }
-    if let Some(line) = line {
-        remark += &format!("; it logged \"{line}\"");
-    }
-    Some(remark)
+    stops.collect()
 }
 
 /// Names a run's only driver if we cut it short. A test runner reports its failures only when it exits.

@@ -251,6 +251,9 @@ pub enum Event {
         /// The innermost frames in the store's own code, if the node printed a stack trace.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         frames: Vec<String>,
+        /// Why we chose this line.
+        #[serde(default)]
+        clue: Clue,
     },
     /// The harness got no CPU for this long, ending now. Its clients, timers and proxies were
     /// stalled.
@@ -348,6 +351,19 @@ pub enum Phase {
     Restarted,
     /// All processes are gone. This is the last event.
     Stopped,
+}
+
+/// How surely a log line gives the reason for a crash.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Clue {
+    /// It is the message with which a runtime or an assertion ends a process.
+    #[default]
+    Fatal,
+    /// It is among the last errors.
+    Error,
+    /// It is only the last line.
+    LastLine,
 }
 
 /// A change in a process's state.

@@ -38,6 +38,11 @@ pub struct Finding {
     /// Whether it was proven before any of the test's own faults had begun.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_baseline: bool,
+    /// Whether the final reads returned a deleted value, which makes this `resurrected` a lost write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lost_delete: bool,
+    /// The error of a request in its proof that the target or the driver took for a definite failure.
+    pub rests_on: Option<String>,
     /// The text that tells it from other findings with its symptom, such as a crash's last words.
     pub message: Option<String>,
     /// For a crash, the innermost frames in the store's own code.
@@ -67,6 +72,8 @@ impl Finding {
             proven: None,
             faults: BTreeSet::new(),
             is_baseline: false,
+            is_lost_delete: false,
+            rests_on: None,
             message: None,
             frames: Vec::new(),
             outage: None,

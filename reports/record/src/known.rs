@@ -43,7 +43,8 @@ pub struct KnownBug {
     /// The releases that have the bug, such as `3.4` or `3.5.0 to 3.5.27`; by default all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<Versions>,
-    /// Text in the crash's or the gate's message, in which `*` stands for anything.
+    /// Text in the crash's or the gate's message, in which `*` stands for anything. For a crash, the
+    /// text that Splitbrain prints ends with `$`, and matches only that whole message.
     #[serde(default, deserialize_with = "search_text")]
     pub message: Option<String>,
     /// Text that a node logs when the bug occurs. A crash matches only if the crashed node logged it.

@@ -94,7 +94,7 @@ pub enum NetworkFinding {
     /// A slow link between nodes went through a proxy. The proxy delays the data, but not the TCP
     /// acknowledgements, so the sender can't tell that the link is slow.
     SlowLink,
-    /// A connection to a pod survived a partition, and came from an address that the harness can't
+    /// A connection to a node survived a partition, and came from an address that the harness can't
     /// identify.
     UncutCaller {
         /// The pod.

@@ -154,7 +154,17 @@ impl Store<'_> {
 
         let for_larger =
             || self.templates(test).iter().find_map(|step| self.too_few_nodes(&step.needs));
-        self.transitions().find_map(caveat).or_else(for_larger)
+        self.transitions().find_map(caveat).or_else(for_larger).or_else(|| self.unasked(test))
+    }
+
+    /// Says that a step may never reach the store, because a `remove` command must refuse without a quorum.
+    fn unasked(&self, test: &Test) -> Option<Obstacle> {
+        self.variant.description.admin.remove.as_ref()?.command.as_ref()?;
+        let abandons = |fault: &Json| fault["membership"]["change"] == "abandon";
+        let why = "an isolated leader is told to remove the others through the target's `remove` command, \
+                   which may refuse before the store is asked";
+        let has_step = self.steps(test).iter().any(|step| step.faults.iter().any(abandons));
+        has_step.then(|| Obstacle::Target(why.to_string()))
     }
 
     /// Returns an obstacle if a larger cluster might meet all these needs, and this one doesn't.

@@ -247,7 +247,7 @@ impl Survey {
         let has_missed =
             |outcome: &Outcome| outcome.skipped_a_fault && outcome.result == RunResult::Pass;
         if template.at_each_transition.is_some() && outcomes.get(&name).is_some_and(has_missed) {
-            let why = "a transition ended without the event that a fault was aimed at; `splitbrain report` shows the skipped fault";
+            let why = "a task wrote no file, so no fault could hit it; `splitbrain report` shows the skipped fault";
             let obstacle = Obstacle::Target(why.to_string());
             self.scope.untested.push(Untested { name: test.name(), is_partial: true, obstacle });
         }

@@ -125,7 +125,8 @@ transitions:
     during:
       - needs: [file-calls]
         prepare: *hold-load
-        start: { label: hit, trigger: { event: file-write, node: source, within: cause }, at-most: 6E + 8s }
+        # A task need not write any file.
+        start: { label: hit, optional: true, trigger: { event: file-write, node: source, within: cause }, at-most: 6E + 8s }
       - *timed
     choose: { subject: source, cut: source, begins: { at: 0s }, after: *cause-healed }
 
@@ -338,19 +339,16 @@ tests:
     at-each-transition: []
 
   - name: transitions-crash
-    any-of: kill
     choose: *transitions
     at-each-transition: [kill: { node: $subject, ...: $during, for: 10ms }]
 
   - name: transitions-partition
     needs: [peers]
-    any-of: partition
     choose: *transitions
     at-each-transition: [partition: { isolate: $cut, scope: $peers, action: $hold, ...: $during, for: 2E + 500ms }]
 
   # The load is held until the restart, so that no later snapshot covers the damage.
   - name: transitions-restart
-    any-of: kill
     choose: *transitions
     at-each-transition:
       - partition: { isolate: all, scope: clients, action: reject, ...: $begins, until: { trigger: { event: fault-healed, label: restart } } }

@@ -24,6 +24,7 @@ use splitbrain_testbed::NodeChange;
 use tokio::time::sleep;
 
 use super::abandon::{AbandonAction, names};
+use crate::reservations::Reservation;
 use crate::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
     Problem, ResolvedFault, Resource, Selector, Skip,
@@ -274,7 +275,7 @@ impl MembershipAction {
         while !self.is_complete && undisturbed_since.elapsed() < ctx.layout().timeouts.start {
             self.advance(ctx).await?;
             sleep(POLL_INTERVAL).await;
-            if !ctx.is_alone() {
+            if ctx.reservation.is_some_and(Reservation::is_worth_waiting) {
                 undisturbed_since = Instant::now();
             }
         }

@@ -93,6 +93,7 @@ impl Action for DiskErrorAction {
         let affected = self.counters.affected(ctx, |now| self.failed(now)).await;
         self.counters.await_exits(ctx, &affected).await;
         self.counters.record_exits(ctx).await;
+        self.counters.report_spared(ctx, |now| self.failed(now)).await?;
         ctx.change_victims(NodeChange::Revive).await
     }
 

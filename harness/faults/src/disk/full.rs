@@ -130,6 +130,9 @@ impl Action for DiskFullAction {
         self.set_full(ctx, None).await?;
         self.counters.await_exits(ctx, &self.likely_to_exit(ctx).await).await;
         self.counters.record_exits(ctx).await;
+        if self.layered {
+            self.counters.report_spared(ctx, |now| now.refused).await?;
+        }
         ctx.change_victims(NodeChange::Revive).await
     }
 

@@ -37,7 +37,7 @@ use splitbrain_testbed::Testbed;
 use splitbrain_testbed::clock::{Clock, micros};
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::status::ClusterStatus;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -74,6 +74,10 @@ pub struct Injector {
     /// If `testbed` is a service, the injector for the whole run.
     pub parent: Option<Arc<Injector>>,
 }
+
+/// The steps that are due, each waiting for its permission to begin. A step whose sender is dropped never
+/// begins.
+pub type DueSteps = mpsc::UnboundedReceiver<oneshot::Sender<()>>;
 
 /// A handle to the running fault tasks.
 pub struct Injection {
@@ -123,16 +127,17 @@ impl Injector {
 
     /// Starts executing `plan`. Its times count from now.
     pub fn start(self, plan: &FaultPlan) -> Injection {
-        self.start_with_warm_up(plan, async {})
+        self.start_under_load(plan, async {}).0
     }
 
-    /// Like [`Injector::start`], but the first step's `at` lasts at least until `warm_up` is over.
-    /// A step without an `at` is meant to hit the very start of the load, so it doesn't wait.
-    pub fn start_with_warm_up(
+    /// Like [`Injector::start`], but the first step's `at` lasts at least until `warm_up` is over, and each
+    /// later step's until the caller permits it or drops the [`DueSteps`]. A step without an `at` is meant
+    /// to hit the very start of the load or of a recovery, so it doesn't wait.
+    pub fn start_under_load(
         self,
         plan: &FaultPlan,
         warm_up: impl Future<Output = ()> + Send + 'static,
-    ) -> Injection {
+    ) -> (Injection, DueSteps) {
         let shared = Arc::new(SharedState {
             began: self.clock.now(),
             reservations: Arc::default(),
@@ -153,6 +158,7 @@ impl Injector {
         let mut previous = None;
         let mut sequence = Sequence::default();
         let mut warm_up = Some(warm_up.boxed().shared());
+        let (due, due_steps) = mpsc::unbounded_channel();
         for (index, fault) in plan.faults.iter().cloned().enumerate() {
             let before = plan.faults[..index].last().filter(|before| before.step == fault.step);
             let watches_previous = before.is_some_and(|before| fault.watches(before));
@@ -160,6 +166,8 @@ impl Injector {
             let mut turn = Turn { place, ..Turn::default() };
             if fault.step.is_some() {
                 let has_delay = !fault.start.earliest().duration().is_zero();
+                let is_later_step = before.is_none() && warm_up.is_none();
+                turn.due = (is_later_step && has_delay).then(|| due.clone());
                 turn.warm_up = warm_up.take().filter(|_| has_delay);
             }
             // Faults with a fixed time start in plan order: each waits until the previous one has
@@ -171,7 +179,7 @@ impl Injector {
             let rng = plan.rng(fault.id);
             injection.spawn(fault, rng, turn);
         }
-        injection
+        (injection, due_steps)
     }
 }
 
@@ -275,6 +283,8 @@ struct Turn {
     place: Option<Place>,
     /// What the first fault in the steps waits for, after its `at`.
     warm_up: Option<Shared<BoxFuture<'static, ()>>>,
+    /// Where a later step's first fault asks for its permission, after its `at`.
+    due: Option<mpsc::UnboundedSender<oneshot::Sender<()>>>,
 }
 
 impl Turn {

@@ -10,6 +10,7 @@ use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::FaultRecord;
 use splitbrain_targets::GroupId;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::steps::Place;
@@ -39,6 +40,7 @@ impl FaultTask {
         if let Some(warm_up) = self.turn.warm_up.take() {
             self.unless_load_ends(warm_up).await?;
         }
+        self.await_permission().await?;
 
         match self.fault.start.clone() {
             Start::At(_) => {
@@ -61,6 +63,18 @@ impl FaultTask {
         self.source = self.unless_load_ends(place.reached()).await?;
         self.turn.place = Some(place);
         Ok(Instant::now())
+    }
+
+    /// Waits until the store serves again, if the fault begins a step that could cure it.
+    async fn await_permission(&mut self) -> Result<(), SkipReason> {
+        let (request, permission) = oneshot::channel();
+        let is_asked = self.turn.due.take().is_some_and(|due| due.send(request).is_ok());
+        if is_asked && self.unless_load_ends(permission).await?.is_err() {
+            let why = "the store had not served again since the previous step";
+            _ = self.unless_load_ends(std::future::pending::<()>()).await;
+            return Err(SkipReason(why.to_string()));
+        }
+        Ok(())
     }
 
     /// Waits for the fault's start condition, records how the wait ended, and chooses the victims.

@@ -104,6 +104,18 @@ impl DiskCounters {
             .collect()
     }
 
+    /// Takes away the right to a safe stop from the victims whose `counter` has not grown.
+    pub(crate) async fn report_spared(
+        &self,
+        ctx: &FaultContext<'_>,
+        counter: impl Fn(&DiskReport) -> u64,
+    ) -> anyhow::Result<()> {
+        let growth = self.growth_by_node(ctx, counter).await;
+        let spared: Vec<_> =
+            growth.filter(|(_, calls)| *calls == 0).map(|(node, _)| node).collect();
+        ctx.change_all(&spared, splitbrain_testbed::NodeChange::Spared).await
+    }
+
     /// Returns whether `node` had exited when the exits were recorded.
     pub(crate) fn ended(&self, node: NodeId) -> bool {
         self.ended.iter().any(|(ended, _)| *ended == node)

@@ -67,6 +67,8 @@ fn pool(tls: &ClientConfig, cookies: &Arc<Jar>, limit: Duration) -> Client {
         .retry(reqwest::retry::never())
         .redirect(Policy::none())
         .no_proxy()
+        // This decoder would drop every member after the first.
+        .no_gzip()
         .http1_only()
         .tcp_nodelay(true)
         // A logical client runs one operation at a time, so one idle connection is enough.

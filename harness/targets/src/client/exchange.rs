@@ -10,7 +10,7 @@ use splitbrain_results::secret;
 
 use super::advice::{TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
 use super::answer::malformed;
-use super::body::Body;
+use super::body::{Body, undecodable};
 use crate::description::Response;
 
 /// Sends a request and reads the whole response.
@@ -33,17 +33,25 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     let is_kept_alive = response.version() == Version::HTTP_11 && !closes;
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
 
-    let mut body = Body::new();
+    let mut body = Body::new(&headers);
     let broken = |error: reqwest::Error| {
         // Without the connection's own error, the decoder has failed on a body that arrived whole.
         let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
         if is_kept_alive && !error.is_timeout() && !causes.any(|cause| cause.is::<hyper::Error>()) {
-            return malformed("a compressed body that cannot be decoded");
+            return undecodable();
         }
         indefinite(&error)
     };
     while let Some(chunk) = response.chunk().await.map_err(broken)? {
         body.extend(&chunk)?;
+    }
+    if body.is_unfinished() {
+        let is_lost = is_close_delimited || !is_kept_alive;
+        return Err(if is_lost {
+            Outcome::Info(Reason::new("connection-lost"))
+        } else {
+            undecodable()
+        });
     }
 
     let answer = Response::new(status, body.into_text());

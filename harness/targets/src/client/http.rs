@@ -21,12 +21,12 @@ use splitbrain_record::{Exchange, Leaders};
 use splitbrain_results::secret;
 
 use super::answer::Answer;
-use super::conflicts::{CONFLICT, Conflicts};
+use super::conflicts::CONFLICT;
 use super::connections::{Connections, is_for_node};
 use super::interface::Client;
 use super::pages::{Listing, Page};
 use super::transcript::{self, Transcript};
-use super::versions::Versioned;
+use super::versions::{Versioned, Versions};
 use super::{curl, exchange, stream};
 use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION, Request, Response};
 use crate::template;
@@ -41,7 +41,8 @@ pub(crate) struct HttpClient {
     pub topology: Arc<Topology>,
     pub settings: Arc<BTreeMap<String, String>>,
     pub connections: Connections,
-    pub conflicts: Arc<Conflicts>,
+    /// The versions with which we can cause a conflict, which all clients share.
+    pub versions: Arc<Versions>,
     pub address: SocketAddr,
     /// This client's proxy for each node. We follow redirects through them, because the address in
     /// a redirect would bypass the proxies.
@@ -163,7 +164,7 @@ impl HttpClient {
             Op::CompareAndSet { expect, .. } if request.names().contains(&"version") => {
                 return self.compare_versions(request, op, *expect, until).await;
             }
-            Op::Delete { key } => self.conflicts.versions.forget(key),
+            Op::Delete { key } => self.versions.forget(key),
             _ => {}
         }
 
@@ -277,14 +278,21 @@ impl HttpClient {
         let key = op.key();
         // With many leaders, each node may count its own versions.
         if self.description.general.leaders != Leaders::Many {
-            self.conflicts.versions.track(key);
+            self.versions.track(key);
         }
 
         // Look this up before the read, so that it can't be newer than what the read finds.
-        let earlier = self.conflicts.versions.version_of(key, expect);
+        let earlier = self.versions.version_of(key, expect);
         let current = self.read_version(key, until).await?;
         if current.value == expect {
-            return Ok(self.fetch(request, op, &current.version, until).await?.0);
+            // A version may change although the value does not (RFC 9110, section 8.8.1).
+            let (answer, _) = self.fetch(request, op, &current.version, until).await?;
+            let is_refused = answer.done == Some(false.into());
+            return if is_refused {
+                Err(Outcome::Fail(Reason::new("conflict")))
+            } else {
+                Ok(answer)
+            };
         }
 
         let mismatch = Answer {
@@ -339,7 +347,7 @@ impl HttpClient {
         let version = if version.is_null() { json!(0) } else { version };
 
         let found = Versioned { value, version };
-        self.conflicts.versions.record(read.key(), found.clone());
+        self.versions.record(read.key(), found.clone());
         Ok(found)
     }
 

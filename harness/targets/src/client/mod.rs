@@ -18,7 +18,7 @@ pub mod advice;
 pub(crate) mod answer;
 pub mod backup;
 mod body;
-pub(crate) mod conflicts;
+mod conflicts;
 pub mod connections;
 pub(crate) mod curl;
 pub(crate) mod driver;
@@ -34,7 +34,7 @@ mod response;
 pub(crate) mod stream;
 pub mod tls;
 mod transcript;
-mod versions;
+pub(crate) mod versions;
 
 pub use self::interface::Client;
 pub use self::omissions::Omission;

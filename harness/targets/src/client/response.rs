@@ -182,13 +182,12 @@ impl ResponseReader<'_> {
     /// Returns whether the status means a compare-and-set mismatch. Only applies if the request has
     /// no `refused` matcher.
     fn is_mismatch(&self) -> bool {
-        let Op::CompareAndSet { expect, .. } = self.op else { return false };
-        if self.request.refused.is_given() {
+        if !matches!(self.op, Op::CompareAndSet { .. }) || self.request.refused.is_given() {
             return false;
         }
 
         let has_value = self.observed().is_some();
-        self.client.conflicts.is_mismatch(self.request, *expect, self.response, has_value)
+        super::conflicts::is_mismatch(self.request, self.response, has_value)
     }
 
     /// Returns the value that a compare-and-set found; `None` if the response doesn't say. A missing

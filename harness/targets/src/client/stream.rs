@@ -40,7 +40,7 @@ pub(super) async fn receive(
         return Ok(Response { headers, ..Response::new(NO_CONTENT, String::new()) });
     }
 
-    let mut body = Body::new();
+    let mut body = Body::new(&headers);
     // How many leading bytes of the body form complete documents; 0 until the first one arrives.
     let mut complete_length = 0;
     let mut deadline = None;

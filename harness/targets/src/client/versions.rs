@@ -27,7 +27,7 @@ pub(super) struct Versioned {
 /// The versions that a store's clients have read, newest first, for each key that has had a
 /// compare-and-set.
 #[derive(Default)]
-pub(super) struct Versions(Mutex<HashMap<Key, VecDeque<Versioned>>>);
+pub(crate) struct Versions(Mutex<HashMap<Key, VecDeque<Versioned>>>);
 
 impl Versions {
     /// Starts to remember a key's versions.

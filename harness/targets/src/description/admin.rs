@@ -42,7 +42,7 @@ pub struct Administration {
     /// The exit codes that a member may use after we request its removal. Any other exit fails the
     /// `no-crash` gate.
     pub exits_when_removed: Vec<i32>,
-    /// Whether a removed member must rejoin without its data. Its data is then deleted, and it
+    /// Whether a removed member must rejoin without its data. Its data is then deleted, `before` runs again, and it
     /// starts with the `spare` command line.
     pub rejoin_empty: bool,
     /// The operator tasks that the `task` fault can run, by name.

@@ -19,12 +19,12 @@ use splitbrain_results::secret;
 
 pub use self::open::{open, open_after, open_to_show, skip_version_queries};
 use super::client::Client;
-use super::client::conflicts::Conflicts;
 use super::client::connections::Connections;
 use super::client::driver::DriverClient;
 use super::client::http::{Attempt, HttpClient};
 use super::client::prefix::{KeyPrefix, PrefixedClient};
 use super::client::tls::Tls;
+use super::client::versions::Versions;
 use super::description::node_kinds::{self, NodeKind};
 use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
 use super::description::{Request, ResponseCheck};
@@ -69,7 +69,7 @@ pub struct Target {
     /// The connections for the harness's own requests, which go directly to the nodes.
     pub(super) direct_connections: Connections,
     tls: Arc<Tls>,
-    conflicts: Arc<Conflicts>,
+    versions: Arc<Versions>,
 }
 
 impl Target {
@@ -512,7 +512,7 @@ impl Target {
             topology: topology.clone(),
             settings: self.settings.clone(),
             connections: Connections::new(self.tls.clone(), limit),
-            conflicts: self.conflicts.clone(),
+            versions: self.versions.clone(),
             address,
             routes: routes.clone(),
             limit,

@@ -129,7 +129,7 @@ impl Target {
             invariants,
             direct_connections: Connections::new(tls.clone(), Duration::from_secs(1)),
             tls,
-            conflicts: Arc::default(),
+            versions: Arc::default(),
         };
         target.open_services(intent)?;
         Ok(target)

@@ -322,6 +322,7 @@ impl Cluster {
             NodeChange::Leave => self.leave(node).await?,
             // Until `Revive`, we blame any exit on the fault rather than counting it as a crash.
             NodeChange::ExpectExit => self.expect_exit(node).await,
+            NodeChange::Spared => self.exits.spare(node),
             NodeChange::Revive => self.revive(node).await?,
             NodeChange::Configure(changed) => self.configure(node, changed).await?,
             NodeChange::Data(change) => self.change_data(node, change).await?,

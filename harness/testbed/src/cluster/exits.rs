@@ -161,6 +161,14 @@ impl ExitLog {
         }
     }
 
+    /// Implements [`NodeChange::Spared`](crate::NodeChange::Spared). An exit that we had put down to the
+    /// fault is recorded again, as the crash that it was.
+    pub(super) fn spare(&self, node: NodeId) {
+        let Some((pid, status)) = self.expected().spare(node) else { return };
+        let change = ProcessChange::Exited { status: status.to_string(), cause: ExitCause::Crash };
+        self.events.emit(Event::Process { node, pid, change });
+    }
+
     fn record_worker(&self, node: NodeId, &Exit { pid, status, .. }: &Exit) {
         let exit = match status.kind() {
             ExitKind::Clean => return,

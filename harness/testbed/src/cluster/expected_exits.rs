@@ -127,6 +127,13 @@ impl ExpectedExits {
             .is_some_and(|victim| victim.may_stop() && self.latest.get(&node) == Some(&victim.pid))
     }
 
+    /// Notes that a disk fault never hit a node. If we took an exit for a safe stop, returns that exit.
+    pub(super) fn spare(&mut self, node: NodeId) -> Option<(u32, ExitStatus)> {
+        let victim = self.victims.remove(&node)?;
+        self.pids.remove(&(node, victim.pid));
+        Some((victim.pid, self.safe_stops.remove(&node)?))
+    }
+
     /// Returns a node's exit, if it is down after a safe stop.
     pub(super) fn safe_stop(&self, node: NodeId) -> Option<ExitStatus> {
         self.safe_stops.get(&node).copied()

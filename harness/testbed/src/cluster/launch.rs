@@ -299,7 +299,7 @@ impl Cluster {
     }
 
     /// Writes a node's `files`, saves its command line, and runs its `before` commands.
-    async fn prepare(&self, node: NodeId, before: &[String]) -> anyhow::Result<()> {
+    pub(super) async fn prepare(&self, node: NodeId, before: &[String]) -> anyhow::Result<()> {
         let _guard = self.starts.activity.read().await;
         self.copy_inputs(node).await?;
         self.write_files(node, self.target_of(node)?.files(node, &self.topology)?).await?;

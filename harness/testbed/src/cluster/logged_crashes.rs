@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_judge::findings::template;
+use splitbrain_judge::findings::{MEMORY_ERRORS, is_memory_error, template};
 use splitbrain_record::Event;
 use splitbrain_results::{log_cap, logs, secret};
 use splitbrain_targets::Target;
@@ -44,7 +44,7 @@ struct Report {
     /// Where it begins in the log.
     offset: u64,
     error: String,
-    /// Whether one of the target's `crash` strings matched.
+    /// Whether one of the target's `crash` strings matched, or the report is about corrupted memory.
     is_listed: bool,
 }
 
@@ -55,7 +55,7 @@ pub struct LogPositions(BTreeMap<NodeId, [u64; 2]>);
 /// Keeps the cap on the logs from dropping a report that we will look for. Call this before the
 /// target's first process starts.
 pub fn keep_reports(target: &Target) {
-    RUNTIME_REPORTS.into_iter().for_each(log_cap::keep_lines_with);
+    RUNTIME_REPORTS.into_iter().chain(MEMORY_ERRORS).for_each(log_cap::keep_lines_with);
     target.description().launch.crash.iter().for_each(|marker| log_cap::keep_lines_with(marker));
     target.services().values().for_each(|service| keep_reports(service));
 }
@@ -131,9 +131,10 @@ impl Cluster {
         let written = self.owner(node).topology.nodes[&node].log_ranges(start.unwrap_or(1));
         let folder = self.shared.directory.node(node);
 
-        let line = log_tail::crash_line(&folder, written)?;
+        let (line, clue) = log_tail::crash_line(&folder, written)?;
         let frames = log_tail::crash_frames(&folder, &line);
-        Some(Event::CrashCause { node, start, line: logs::printable(&line, LINE_MAX), frames })
+        let line = logs::printable(&line, LINE_MAX);
+        Some(Event::CrashCause { node, start, line, frames, clue })
     }
 
     /// Returns which of a process's starts logged `text`, counting from 1.
@@ -177,6 +178,12 @@ fn reports(lines: impl Iterator<Item = Vec<u8>>, listed: &[String]) -> Vec<Repor
     let mut is_chained = false;
     while let Some((number, offset, line)) = lines.next() {
         is_chained |= CHAINED.iter().any(|text| line.starts_with(text));
+        if is_memory_error(&line) {
+            reports.push(Report { offset, error: line, is_listed: true });
+            latest = Some((number, ""));
+            continue;
+        }
+
         let own = listed.iter().map(String::as_str).find(|marker| line.contains(marker));
         let Some(marker) = own.or(RUNTIME_REPORTS.into_iter().find(|marker| line.contains(marker)))
         else {

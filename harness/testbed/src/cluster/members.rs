@@ -48,6 +48,7 @@ impl Cluster {
         if has_run && self.target.description().admin.rejoin_empty {
             self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
             self.starts.occasions.lock().insert(node, Occasion::Join);
+            self.prepare(node, &self.target.description().launch.before).await?;
         }
 
         if let Some(newest) = self.current_members().pop() {

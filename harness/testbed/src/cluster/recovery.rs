@@ -1,5 +1,6 @@
 //! Starts a cluster from a crash image.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -46,7 +47,22 @@ impl Cluster {
         }
         self.forward_service_ports()?;
 
-        for node in self.target.initial_nodes().filter(|node| Some(*node) != late) {
+        // A node without data may have to join the others, as at its first start.
+        let is_joining = |node: &NodeId| {
+            self.target.description().launch.one_by_one.at_first_start()
+                && *node != self.topology.first()
+                && !has_contents(&self.shared.directory.data(*node))
+        };
+        let mut nodes: Vec<NodeId> = self.target.initial_nodes().collect();
+        let joining: Vec<NodeId> = nodes.iter().copied().filter(is_joining).collect();
+        let late = late.filter(|_| joining.is_empty());
+        nodes.retain(|node| Some(*node) != late);
+        nodes.sort_by_key(|node| joining.contains(node));
+
+        for (index, &node) in nodes.iter().enumerate() {
+            if joining.contains(&node) {
+                self.await_earlier_nodes(&nodes[..index]).await;
+            }
             if restored.contains(&node) {
                 self.start_in_turn(node).await?;
             } else {
@@ -73,6 +89,19 @@ impl Cluster {
         self.links().nodes_started()
     }
 
+    /// Waits until these nodes are ready, and the seed leads. They may need the next node for that, so we
+    /// give up after a while.
+    async fn await_earlier_nodes(&self, nodes: &[NodeId]) {
+        let are_ready = async {
+            try_join_all(nodes.iter().map(|node| self.wait_until_ready(*node))).await.ok();
+            super::seed::await_seed(&self.target, &self.topology).await;
+        };
+        tokio::select! {
+            _ = timeout(self.layout.timeouts.start / 3, are_ready) => {}
+            _ = self.unexpected_exit() => {}
+        }
+    }
+
     /// Starts just one node in a newly created cluster. Returns whether it logs `text` before it exits
     /// or runs out of time.
     pub async fn recover_alone(&self, node: NodeId, text: &str) -> anyhow::Result<bool> {
@@ -89,5 +118,16 @@ impl Cluster {
             logged = timeout(limit, logs) => Ok(logged.is_ok()),
             _ = self.unexpected_exit() => Ok(false),
         }
+    }
+}
+
+/// Returns whether a path is a file with some bytes, or a directory with such a file.
+fn has_contents(path: &Path) -> bool {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => {
+            let mut entries = path.read_dir().into_iter().flatten().flatten();
+            entries.any(|entry| has_contents(&entry.path()))
+        }
+        found => found.is_ok_and(|file| file.len() > 0),
     }
 }

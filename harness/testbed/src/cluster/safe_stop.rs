@@ -2,8 +2,9 @@
 //!
 //! After an I/O error, a store can no longer tell what its files contain, so a good one stops. For
 //! example, one store aborts after a failed sync, and another keeps running but closes its port. An
-//! operator would restart both, and so do we. A node that hangs without a response is left alone,
-//! so that it fails the run.
+//! operator would restart both, and so do we. A follower has stopped in the same way if it
+//! responds, but stores no more entries. A node that hangs without a response is left alone, so that it
+//! fails the run.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_judge::findings::disk_error_in;
 use splitbrain_record::Event;
 use splitbrain_results::logs;
-use splitbrain_targets::Membership;
+use splitbrain_targets::{Membership, Position};
 
 use super::Cluster;
 use super::control::EXIT_GRACE;
@@ -40,8 +41,8 @@ impl Cluster {
         let had_failing_disk = self.exits.expected().may_stop_safely(node);
         if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
             self.start_after_exit(node).await?;
-        } else if self.keeps_refusing(node, healed).await? {
-            self.record_safe_stop(node, "refused requests".to_string()).await;
+        } else if let Some(how) = self.has_stopped(node, healed).await? {
+            self.record_safe_stop(node, how.to_string()).await;
             self.signal(node, Signal::Kill).await?;
             self.start_node(node).await?;
         }
@@ -70,6 +71,40 @@ impl Cluster {
             self.record_safe_stop(node, format!("stopped ({status})")).await;
         }
         self.start_node(node).await
+    }
+
+    /// Says how a process that met the failing disk has stopped working, although it is still running.
+    async fn has_stopped(&self, node: NodeId, healed: Instant) -> anyhow::Result<Option<&str>> {
+        if self.keeps_refusing(node, healed).await? {
+            return Ok(Some("refused requests"));
+        }
+        Ok(self.stays_behind(node, healed).await.then_some("stopped replicating"))
+    }
+
+    /// Returns whether a node that has logged a disk error stays at one position behind its leader.
+    async fn stays_behind(&self, node: NodeId, healed: Instant) -> bool {
+        let position_if_behind = || {
+            let status = self.status().borrow().clone();
+            let mut positions = status.groups().into_iter().filter_map(|group| {
+                let Position::Log { applied, .. } = status.replica(node, group)?.position else {
+                    return None;
+                };
+                (applied < status.authoritative_commit_index(group)?).then_some((group, applied))
+            });
+            positions.next()
+        };
+
+        let first = position_if_behind();
+        if first.is_none() || self.logged_disk_error(node).await.is_none() {
+            return false;
+        }
+        while self.is_running_victim(node).await && position_if_behind() == first {
+            if healed.elapsed() >= PATIENCE {
+                return true;
+            }
+            tokio::time::sleep(5 * POLL_INTERVAL).await;
+        }
+        false
     }
 
     /// Returns whether the process that met the failing disk still refuses its readiness check or its
@@ -106,7 +141,8 @@ impl Cluster {
         !self.status().borrow().led_by(node).is_empty()
     }
 
-    async fn record_safe_stop(&self, node: NodeId, how: String) {
+    /// Returns the first disk error that a node's latest process has logged.
+    async fn logged_disk_error(&self, node: NodeId) -> Option<String> {
         let folder = self.shared.directory.node(node);
         let offsets = self.topology.nodes[&node].log_offsets();
         let search = move || {
@@ -114,9 +150,11 @@ impl Cluster {
             let mut lines = own_logs.flat_map(|(log, since)| logs::lines(&folder.join(log), since));
             lines.find_map(|line| up_to_disk_error(&line))
         };
+        tokio::task::spawn_blocking(search).await.expect("the search does not panic")
+    }
 
-        let mut line =
-            tokio::task::spawn_blocking(search).await.expect("the search does not panic");
+    async fn record_safe_stop(&self, node: NodeId, how: String) {
+        let mut line = self.logged_disk_error(node).await;
         if line.is_none() {
             let last_error = self.latest_output(node).await.error_line;
             line = last_error.map(|line| logs::printable(&line, QUOTED_MAX));

@@ -4,6 +4,8 @@
 //! These are guesses from the wording, so they never decide whether a process crashed. They title and
 //! group crashes, and a known bug's `message` can refer to them.
 
+use splitbrain_judge::findings::is_memory_error;
+
 /// Substrings that mark a line as an error message.
 const ERROR_MARKERS: [&str; 11] = [
     "error",
@@ -20,7 +22,13 @@ const ERROR_MARKERS: [&str; 11] = [
 ];
 
 /// Substrings that mark a program's dying message. None of them appears in its stack frames.
-const FATAL_MARKERS: [&str; 9] = [
+const FATAL_MARKERS: [&str; 15] = [
+    ": assertion `",
+    "assertion failed: ",
+    "' is not true",
+    "guru meditation: ",
+    "check failed: ",
+    "what():  ",
     "assertion failure: ",
     "invariant failure",
     "panic: ",
@@ -47,6 +55,12 @@ const SECONDARY_PANICS: [&str; 6] = [
 
 /// The first words of messages that only announce an exit.
 const FAREWELLS: [&str; 4] = ["aborting", "exiting", "terminating", "shutting down"];
+
+/// The words with which a banner announces the reason for a crash.
+const BANNERS: [&str; 3] = ["PANIC", "FATAL", "ASSERTION FAILED"];
+
+/// How many lines after its banner a reason may come.
+const BANNER_LINES: usize = 5;
 
 /// Among how many of the last errors we look for an exception.
 const LAST_ERRORS: usize = 5;
@@ -81,8 +95,14 @@ fn fatal_message_at(lines: &[&str], index: usize) -> Option<String> {
         return uncaught_in_node(&lines[..index]);
     }
 
+    if is_banner(line) && BANNERS.iter().any(|banner| line.contains(banner)) {
+        let mut following = lines[index + 1..].iter().take(BANNER_LINES);
+        return following.find(|line| !is_banner(line)).map(|line| line.to_string());
+    }
+
     let lowercase = line.to_lowercase();
-    let is_fatal = FATAL_MARKERS.iter().any(|marker| lowercase.contains(marker))
+    let is_fatal = is_memory_error(line)
+        || FATAL_MARKERS.iter().any(|marker| lowercase.contains(marker))
         || lowercase.starts_with("fatal: ")
         || GO_SIGNALS.iter().any(|signal| line.starts_with(signal));
     if !is_fatal {
@@ -92,6 +112,12 @@ fn fatal_message_at(lines: &[&str], index: usize) -> Option<String> {
     // Rust prints a panic's location on one line, and its message on the next.
     let count = if line.ends_with(':') { 2 } else { 1 };
     Some(lines[index..].iter().take(count).copied().collect::<Vec<_>>().join(" "))
+}
+
+/// Returns whether a line has only capitals and decoration, apart from a logger's timestamp.
+fn is_banner(line: &str) -> bool {
+    let message = line.split_once(" # ").map_or(line.trim_end(), |(_, message)| message);
+    message.ends_with(" #") || !message.contains(|c: char| c.is_lowercase() || c == ':')
 }
 
 /// Returns the last uncaught exception. Node.js prints it below the source line, which it marks with `^`.
@@ -104,8 +130,9 @@ fn uncaught_in_node(lines: &[&str]) -> Option<String> {
 pub(super) fn error_line(text: &str) -> Option<String> {
     let lines: Vec<&str> = text.lines().filter(|line| is_shown(line)).collect();
     let is_thrown = |index: usize| is_exception(lines[index]) || ends_traceback(&lines, index);
+    let is_reported = |line: &str| is_error(line) && !is_banner(line);
     let errors: Vec<usize> =
-        (0..lines.len()).filter(|index| is_error(lines[*index]) || is_thrown(*index)).collect();
+        (0..lines.len()).filter(|index| is_reported(lines[*index]) || is_thrown(*index)).collect();
 
     // Programs often follow an exception with a generic error that is the same for every cause.
     let exception = errors.iter().rev().take(LAST_ERRORS).find(|index| is_thrown(**index));
@@ -230,6 +257,23 @@ Node.js v20.20.2
     fn a_last_error_with_a_message_of_its_own_is_the_cause() {
         for last in ["[ERROR] the log is corrupt, aborting", "[ERROR] Exiting: no snapshot"] {
             assert_eq!(cause(&format!("[ERROR] cannot reach n2\n{last}\n")), last);
+        }
+    }
+
+    #[test]
+    fn a_c_program_is_named_by_its_reason_and_not_by_a_banner() {
+        let handler =
+            "7:M 09 Jan # === REDIS BUG REPORT START ===\n!!! MEMORY ADDRESSING ERROR !!!\n";
+        for (before, reason) in [
+            ("", "kv: log.c:41: append: Assertion `index > 0' failed."),
+            (
+                "7:M 09 Jan # === ASSERTION FAILED ===\n",
+                "7:M 09 Jan # ==> db.c:9 'key' is not true",
+            ),
+            ("!!!!!!!!\nREDIS RAFT PANIC\n!!!!!!!!\n\n", "Log initial index does not match"),
+            ("fsync failed: Input/output error\n", "realloc(): invalid pointer"),
+        ] {
+            assert_eq!(cause(&format!("{before}{reason}\n{handler}")), reason);
         }
     }
 

@@ -9,7 +9,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use splitbrain_record::{Diagnostic, TargetFailure};
+use splitbrain_record::{Clue, Diagnostic, TargetFailure};
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_results::secret;
 use splitbrain_targets::LOGS;
@@ -30,17 +30,27 @@ const CAUSE_BYTES: u64 = 1024 * 1024;
 
 /// Returns the line that most likely explains why the node in `directory` crashed. `written` holds the
 /// part of each log that the crashed process wrote.
-pub(crate) fn crash_line(directory: &Path, written: [Range<u64>; 2]) -> Option<String> {
-    cause_in(&[0, 1].map(|index| (directory.join(LOGS[index]), written[index].clone())))
+pub(crate) fn crash_line(directory: &Path, written: [Range<u64>; 2]) -> Option<(String, Clue)> {
+    let logs = [0, 1].map(|index| (directory.join(LOGS[index]), written[index].clone()));
+    let last_line = |(log, part): &(PathBuf, Range<u64>)| {
+        let text = output(log, part.clone(), BYTES);
+        Some((text.lines().rfind(|line| is_shown(line))?.to_string(), Clue::LastLine))
+    };
+    clue_in(&logs).or_else(|| logs.iter().rev().find_map(last_line))
+}
+
+fn cause_in(logs: &[(PathBuf, Range<u64>)]) -> Option<String> {
+    clue_in(logs).map(|(line, _)| line)
 }
 
 /// Returns the line that most likely explains a failure, given the logs and the parts to search. A
 /// later log takes precedence.
-fn cause_in(logs: &[(PathBuf, Range<u64>)]) -> Option<String> {
+fn clue_in(logs: &[(PathBuf, Range<u64>)]) -> Option<(String, Clue)> {
     let text = |(log, part): &(PathBuf, Range<u64>), limit| output(log, part.clone(), limit);
-    logs.iter().rev().find_map(|log| fatal_line(&text(log, CAUSE_BYTES))).or_else(|| {
+    let fatal = logs.iter().rev().find_map(|log| fatal_line(&text(log, CAUSE_BYTES)));
+    fatal.map(|line| (line, Clue::Fatal)).or_else(|| {
         let texts: Vec<_> = logs.iter().map(|log| text(log, BYTES)).collect();
-        error_line(&texts.join("\n"))
+        Some((error_line(&texts.join("\n"))?, Clue::Error))
     })
 }
 
@@ -187,7 +197,7 @@ mod tests {
 
         let line = crash_line(directory.path(), [0..0, earlier.len() as u64..u64::MAX]);
 
-        assert_eq!(line.as_deref(), Some("ERROR the log is corrupt"));
+        assert_eq!(line, Some(("ERROR the log is corrupt".to_string(), Clue::Error)));
     }
 
     #[test]

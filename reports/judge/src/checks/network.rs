@@ -96,7 +96,7 @@ impl<'a> Network<'a> {
                     (node, "let the nodes use only the addresses that the engine assigns")
                 }
                 NetworkFinding::UncutCaller { node, .. } => {
-                    (node, "a peer behind a node port or a gateway escapes the cut; make the peers use pod or cluster IPs")
+                    (node, "a peer behind a load balancer, a node port or a gateway escapes the cut; make the peers use each other's own addresses")
                 }
                 _ => return None,
             };

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_history::Micros;
 use splitbrain_record::{Cause, Check, CheckName, Effect, FaultKind, FaultRecord, Outcome, StepId};
 
 use crate::wording;
@@ -53,6 +54,30 @@ pub(super) fn without_missed_attempts(faults: &[FaultRecord]) -> Vec<FaultRecord
         fault.step.is_some_and(|step| tested.contains(&step)) && has_missed(fault)
     };
     faults.iter().filter(|fault| !is_replaced(fault)).cloned().collect()
+}
+
+/// Returns whether what a `check` on the faults lacks may be due to something that happened at `at`. A fault
+/// that had already missed can't be.
+pub(crate) fn may_follow(check: &CheckName, faults: &[FaultRecord], at: Micros) -> bool {
+    let faults = without_missed_attempts(faults);
+    let was_over = |fault: &FaultRecord| match fault.ended() {
+        Some(ended) => ended < at,
+        // A skipped fault has no times, but a later fault in the steps shows that its turn had passed.
+        None if fault.began().is_none() && fault.step.is_some() => faults
+            .iter()
+            .any(|later| later.id > fault.id && later.began().is_some_and(|began| began < at)),
+        None => false,
+    };
+
+    let mut earlier = faults.iter().filter(|fault| was_over(fault));
+    match check {
+        CheckName::FaultsTookEffect => earlier.all(|fault| why_untested(fault).is_none()),
+        CheckName::WaitsMet => waits(&Vec::from_iter(earlier.cloned())).is_none(),
+        CheckName::TrafficIntoFaults | CheckName::ServedAroundFaults => {
+            earlier.count() < faults.len()
+        }
+        _ => true,
+    }
 }
 
 fn count_effective(faults: &[FaultRecord]) -> String {

@@ -2,7 +2,7 @@
 
 use splitbrain_record::{Cause, Check, CheckName, Outcome, Phase, Proof, units};
 
-use super::time_limits::{has_prompt_errors, missed_despite_extension};
+use super::time_limits::{has_prompt_errors, is_alone_in_silence, missed_despite_extension};
 use crate::facts::Facts;
 use crate::findings::template;
 use crate::measure::serving::{self, Deadline, Service, time_of};
@@ -26,6 +26,8 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
         Service::Unproven(_) if time_of(run.events, Phase::Rewrite).is_none() => {
             run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem")
         }
+        // More CPU time would not have helped, so a repetition must not replace this run.
+        Service::Unproven(why) if has_silent_node(run) => run.unknown(Cause::NoResponse, &why),
         Service::Unproven(why) => run.unknown(Cause::TooLittleLoad, &why),
         Service::Restored => Outcome::Held("as before".to_string()),
     };
@@ -41,6 +43,11 @@ pub(crate) fn unserved_load(run: &Facts<'_>) -> Vec<Check> {
         }
         _ => Vec::new(),
     }
+}
+
+fn has_silent_node(run: &Facts<'_>) -> bool {
+    let mut nodes = run.history.header.client_nodes();
+    nodes.any(|node| is_alone_in_silence(run, node, run.after_faults()))
 }
 
 fn check(outcome: Outcome, run: &Facts<'_>) -> Check {

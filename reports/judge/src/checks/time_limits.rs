@@ -12,13 +12,18 @@ use splitbrain_record::{Cause, Event, Outcome, Proof, Role, units};
 
 use crate::facts::Facts;
 use crate::measure::Window;
-use crate::measure::starvation::Starvation;
+use crate::measure::starvation::{Starvation, has_prompt_peers};
 
 /// Returns the outcome for a time limit that the store missed during `wait`.
 pub(super) fn missed(run: &Facts<'_>, proof: Proof, wait: Window) -> Outcome {
     let starvation = Starvation::from_events(run.events, Micros(0));
+    let had_time = |node: &NodeId| {
+        is_idle_and_down(*node, wait, run)
+            || (is_alone_in_silence(run, *node, wait)
+                && Starvation::of_node(run.events, *node).explains(wait).is_none())
+    };
     match starvation.explains(wait) {
-        Some(starved) if !proof.stalled.iter().any(|node| is_idle_and_down(*node, wait, run)) => {
+        Some(starved) if !proof.stalled.iter().any(had_time) => {
             let (cause, starved) = (starvation.cause(), units::duration(starved));
             run.unknown(Cause::Overload, &format!("{}, but {cause} for {starved}", proof.summary))
         }
@@ -27,10 +32,26 @@ pub(super) fn missed(run: &Facts<'_>, proof: Proof, wait: Window) -> Outcome {
 }
 
 /// Like [`missed`], for a limit that was already extended by the starved time. That is enough for one
-/// node. In a cluster, overload also makes the nodes' own timers expire, so that they may hold one
+/// node, or if its peers respond. In a cluster, overload also makes the nodes' own timers expire, so that they may hold one
 /// election after another.
 pub(super) fn missed_despite_extension(run: &Facts<'_>, proof: Proof, wait: Window) -> Outcome {
-    if run.setup.target.nodes > 1 { missed(run, proof, wait) } else { run.too_slow(proof) }
+    let is_alone = proof.stalled.iter().any(|node| is_alone_in_silence(run, *node, wait));
+    if run.setup.target.nodes > 1 && !is_alone {
+        return missed(run, proof, wait);
+    }
+    run.too_slow(proof)
+}
+
+/// Returns whether a node left requests without a definite response late in `wait`, while its peers responded at once.
+pub(super) fn is_alone_in_silence(run: &Facts<'_>, node: NodeId, wait: Window) -> bool {
+    let end = wait.to.min(run.load().to);
+    let period = Window { from: Micros(wait.from.0.midpoint(end.0)), to: end };
+    let is_unanswered = |sent: &Operation| {
+        sent.first_node() == Some(node) && matches!(sent.outcome, operation::Outcome::Info(_))
+    };
+
+    requests(run, period).any(is_unanswered)
+        && has_prompt_peers(run.history, node, period, run.setup.timeout)
 }
 
 /// Returns whether the nodes in `proof` responded to their failed requests at once, late in `wait`, while

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use splitbrain_record::{CheckName, FaultClass, FaultKind, FaultName, Finding, KnownBug, Symptom};
 
 use super::consequences::{explains, forks_the_log, stall_rank};
-use super::known::LOGGED;
+use super::crashes::LAST_LINE;
+use super::known::{LOGGED, exact_pattern};
 use super::severity::{Severity, are_alike};
 use super::template::template;
 use crate::measure::main_anomaly::rank;
@@ -26,7 +27,7 @@ pub fn causes<'a>(failures: impl Iterator<Item = &'a Finding>) -> Vec<&'a Findin
     failures.sort_by_key(|finding| {
         let anomaly = finding.symptom.anomaly().map(|kind| (!forks_the_log(kind), rank(kind)));
         let stall = (stall_rank(&finding.symptom), Reverse(finding.outage));
-        (Severity::for_symptom(&finding.symptom), anomaly, stall, finding.proven)
+        (Severity::for_finding(finding), anomaly, stall, finding.proven)
     });
 
     let mut causes: Vec<&Finding> = Vec::new();
@@ -70,10 +71,13 @@ pub fn has_same_cause(first: &Finding, other: &Finding) -> bool {
 }
 
 /// Returns the narrowest entry for `known` that covers a group, whose example is the run `test`. There
-/// is none for a failure that needs no fault, because tolerating it would blind every test.
+/// is none for a failure that needs no fault, because tolerating it would blind every test. Nor is there
+/// one for a crash that gave no reason, because it would cover other crashes.
 pub fn entry(group: &[&Finding], test: &str) -> Option<KnownBug> {
     let first = group.first()?;
-    if group.iter().any(|finding| finding.is_baseline) || !KnownBug::can_name(&first.symptom) {
+    let is_unexplained = first.symptom == CRASH && first.message.is_none();
+    let is_baseline = group.iter().any(|finding| finding.is_baseline);
+    if is_baseline || is_unexplained || !KnownBug::can_name(&first.symptom) {
         return None;
     }
 
@@ -85,7 +89,7 @@ pub fn entry(group: &[&Finding], test: &str) -> Option<KnownBug> {
         under: most_telling(&faults),
         tests: Vec::new(),
         versions: Vec::new(),
-        message: pattern(first),
+        message: if first.symptom == CRASH { exact_pattern(first) } else { pattern(first) },
         log: None,
         issue: issue.unwrap_or(format!("{}, found by {test}", first.symptom)),
         until: None,
@@ -93,15 +97,21 @@ pub fn entry(group: &[&Finding], test: &str) -> Option<KnownBug> {
     })
 }
 
-/// Returns the `message` of a finding's entry.
+/// Returns whether a crash left nothing but its exit status, so that we can't tell it from any other.
+pub fn is_silent_crash(finding: &Finding) -> bool {
+    finding.symptom == CRASH && finding.message.is_none() && !finding.what.contains(LAST_LINE)
+}
+
+/// Returns the words that tell a finding from others with its symptom.
 fn pattern(finding: &Finding) -> Option<String> {
     match &finding.message {
         Some(message) if finding.is_only_logged() => template(&format!("{LOGGED}{message}")),
         Some(message) => template(message),
-        // A crash without last words has only its first exit status.
-        None if finding.symptom == CRASH => {
-            template(finding.what.split(',').next()?.split(" after ").next()?)
-        }
+        // A crash that gave no reason has only its last line, or else its first exit status.
+        None if finding.symptom == CRASH => match finding.what.rsplit_once(LAST_LINE) {
+            Some((_, line)) => template(line),
+            None => template(finding.what.split(',').next()?.split(" after ").next()?),
+        },
         None => None,
     }
 }

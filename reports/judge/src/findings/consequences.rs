@@ -59,6 +59,10 @@ const ISOLATION: &[AnomalyKind] =
 pub(crate) fn explains(cause: &Finding, effect: &Finding) -> bool {
     let Some(kind) = cause.symptom.anomaly() else { return takes_down(cause, effect) };
 
+    if effect.is_lost_delete {
+        return kind == LostWrite;
+    }
+
     // A loss is a failure of its own, or a divergence would hide a store that never syncs. So is the
     // same anomaly after other faults.
     effect.symptom != Symptom::Anomaly(LostWrite)
@@ -135,4 +139,19 @@ pub(super) fn forks_the_log(kind: AnomalyKind) -> bool {
 
 fn isolation_from(worst: AnomalyKind) -> &'static [AnomalyKind] {
     &ISOLATION[ISOLATION.iter().take_while(|kind| **kind != worst).count()..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_loss_explains_a_delete_that_is_gone_for_good() {
+        let finding = |kind| Finding::new(Symptom::Anomaly(kind), "");
+        let lost_delete = Finding { is_lost_delete: true, ..finding(Resurrected) };
+
+        assert!(explains(&finding(StaleRead), &finding(Resurrected)));
+        assert!(!explains(&finding(StaleRead), &lost_delete));
+        assert!(explains(&finding(LostWrite), &lost_delete));
+    }
 }

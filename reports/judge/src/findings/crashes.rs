@@ -6,7 +6,8 @@
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    CheckName, Event, FaultClass, FaultRecord, Finding, OnData, Outage, Provocation, Symptom,
+    CheckName, Clue, Event, FaultClass, FaultRecord, Finding, OnData, Outage, ProcessChange,
+    Provocation, Symptom,
 };
 
 use super::context::Context;
@@ -22,6 +23,31 @@ const DISK_ERRORS: [&str; 3] = ["no space left on device", "input/output error",
 /// A Go program exits with 2 after both a nil dereference and a deliberate panic. When a disk fault
 /// excuses that exit code, only this text reveals the crash.
 const GO_RUNTIME_ERROR: &str = "panic: runtime error";
+
+/// How glibc's allocator, its hardening checks and the sanitizers report corrupted memory.
+pub const MEMORY_ERRORS: [&str; 14] = [
+    "free(): ",
+    "malloc(): ",
+    "realloc(): ",
+    "malloc_consolidate(): ",
+    "munmap_chunk(): ",
+    "double free or corruption",
+    "corrupted size vs. prev_size",
+    "corrupted double-linked list",
+    "*** stack smashing detected ***",
+    "*** buffer overflow detected ***",
+    "ERROR: AddressSanitizer: ",
+    "ERROR: HWAddressSanitizer: ",
+    "WARNING: MemorySanitizer: ",
+    "ThreadSanitizer: heap-use-after-free",
+];
+
+/// The signals with which the kernel ends a process that had no chance to say why.
+const SUDDEN_SIGNALS: [&str; 7] =
+    ["SIGSEGV", "SIGBUS", "SIGFPE", "SIGILL", "SIGKILL", "exit code 139", "exit code 137"];
+
+/// What comes before the last line of a crash that gave no reason.
+pub(super) const LAST_LINE: &str = "; its last line was ";
 
 /// A crash in a node or one of its worker processes.
 #[derive(Clone)]
@@ -62,6 +88,19 @@ impl Crash {
 pub fn disk_error_in(line: &str) -> Option<usize> {
     let line = line.to_ascii_lowercase();
     DISK_ERRORS.iter().find_map(|error| Some(line.find(error)? + error.len()))
+}
+
+/// Returns whether a log line reports corrupted memory. glibc's messages begin a line, unlike a store's own
+/// message about a call to `malloc` that failed.
+pub fn is_memory_error(line: &str) -> bool {
+    let reports = |error: &&str| {
+        let is_about_call = error.ends_with("(): ");
+        if !is_about_call {
+            return line.contains(error);
+        }
+        line.strip_prefix(error).is_some_and(|rest| rest.starts_with(char::is_lowercase))
+    };
+    MEMORY_ERRORS.iter().any(reports)
 }
 
 /// Returns the findings for `crashes` and for the run's safe stops.
@@ -116,17 +155,29 @@ pub(crate) fn describe(crashes: &[Crash], run: &Context<'_>) -> Vec<Finding> {
 /// only the target can say that.
 fn counts(crash: &Crash, run: &Context<'_>) -> bool {
     let Sign::Log { line, is_listed, .. } = &crash.sign else { return true };
-    *is_listed || (line.contains(GO_RUNTIME_ERROR) && had_disk_fault(crash.node, run))
+    *is_listed || (line.contains(GO_RUNTIME_ERROR) && has_met_disk_fault(crash, run))
 }
 
-/// Returns the line that most likely explains an exit, and its stack frames.
+/// Returns the line that most likely explains an exit, and its stack frames. An error that merely came
+/// before a segmentation fault doesn't.
 fn guessed_cause<'a>(crash: &Crash, run: &Context<'a>) -> Option<(&'a String, &'a Vec<String>)> {
-    run.events.iter().rev().find_map(|record| match &record.event {
-        Event::CrashCause { node, start, line, frames } if crash.is_of_process(*node, *start) => {
-            Some((line, frames))
+    let (line, frames, clue) = clue(crash, run)?;
+    (clue != Clue::LastLine).then_some((line, frames))
+}
+
+fn clue<'a>(crash: &Crash, run: &Context<'a>) -> Option<(&'a String, &'a Vec<String>, Clue)> {
+    let found = run.events.iter().rev().find_map(|record| match &record.event {
+        Event::CrashCause { node, start, line, frames, clue }
+            if crash.is_of_process(*node, *start) =>
+        {
+            Some((line, frames, *clue))
         }
         _ => None,
-    })
+    });
+
+    let is_sudden = |what: &str| SUDDEN_SIGNALS.iter().any(|signal| what.contains(signal));
+    let is_sudden = matches!(&crash.sign, Sign::Exit(what) if is_sudden(what));
+    found.filter(|(.., clue)| *clue == Clue::Fatal || !is_sudden)
 }
 
 /// Describes an exit with the log line that explains it best.
@@ -137,6 +188,10 @@ fn exit(crash: &Crash, what: &str, last_words: Option<&Crash>, run: &Context<'_>
     });
 
     let (message, frames) = guessed_cause(crash, run).or(listed).unzip();
+    let what = match clue(crash, run).filter(|_| message.is_none()) {
+        Some((line, ..)) => format!("{what}{LAST_LINE}\"{line}\""),
+        None => what.to_string(),
+    };
 
     let is_down = run.down.contains(&crash.node);
     let outage = if is_down { run.outage_without(&[crash.node].into()) } else { Outage::Temporary };
@@ -161,6 +216,12 @@ fn has_logged(crash: &Crash, text: &str, all: &[&Crash], run: &Context<'_>) -> b
 }
 
 fn provocation(crash: &Crash, all: &[&Crash], run: &Context<'_>) -> Option<Provocation> {
+    let is_corrupted = |other: &&Crash| {
+        other.is_of_process(crash.node, crash.start) && other.line().is_some_and(is_memory_error)
+    };
+    if all.iter().any(is_corrupted) {
+        return None;
+    }
     if reports_disk_error(crash, run) {
         return Some(Provocation::DiskError);
     }
@@ -186,12 +247,24 @@ fn refuses_damage(at: Micros, fault: &FaultRecord) -> bool {
 }
 
 fn reports_disk_error(crash: &Crash, run: &Context<'_>) -> bool {
-    crash.line().and_then(disk_error_in).is_some() && had_disk_fault(crash.node, run)
+    crash.line().and_then(disk_error_in).is_some() && has_met_disk_fault(crash, run)
 }
 
-fn had_disk_fault(node: NodeId, run: &Context<'_>) -> bool {
-    let is_on_disk = |class| matches!(class, &FaultClass::DiskError | &FaultClass::Damage);
-    faults_on(node, run).any(|fault| fault.classes.iter().any(is_on_disk))
+/// Returns whether the process that crashed had damaged data, or was running while its disk failed.
+fn has_met_disk_fault(crash: &Crash, run: &Context<'_>) -> bool {
+    let mut starts = run.events.iter().filter(|record| {
+        matches!(record.event, Event::Process { node, change: ProcessChange::Started, .. } if node == crash.node)
+    });
+    let started = crash.start.and_then(|start| starts.nth(start.checked_sub(1)?));
+    let ended = started.and(starts.next()).map_or(END, |next| next.us);
+    let life = started.map_or(Micros(0), |start| start.us)..ended.min(crash.at);
+
+    faults_on(crash.node, run).any(|fault| {
+        let has_begun = fault.began().is_some_and(|began| began <= life.end);
+        let was_failing = fault.classes.contains(&FaultClass::DiskError)
+            && fault.heal_requested.is_none_or(|healed| life.start <= healed);
+        has_begun && (was_failing || fault.classes.contains(&FaultClass::Damage))
+    })
 }
 
 fn faults_on<'a>(node: NodeId, run: &Context<'a>) -> impl Iterator<Item = &'a FaultRecord> {
@@ -217,9 +290,10 @@ fn safe_stops(run: &Context<'_>) -> impl Iterator<Item = Finding> {
 fn distinct(crashes: Vec<Finding>) -> Vec<Finding> {
     let identity = |crash: &Finding| {
         let Finding { message, frames, provocation, bug, resembles, .. } = crash.clone();
+        let last_line = crash.what.rsplit_once(LAST_LINE).map(|(_, line)| line);
         (
             crash.is_only_logged(),
-            message.as_deref().and_then(template),
+            message.as_deref().or(last_line).and_then(template),
             frames,
             provocation,
             bug,
@@ -236,7 +310,8 @@ fn distinct(crashes: Vec<Finding>) -> Vec<Finding> {
         };
 
         if !crash.nodes.is_subset(&first.nodes) {
-            first.what = format!("{}, {}", first.what, crash.what);
+            let (exits, _) = first.what.split_once(LAST_LINE).unwrap_or((&first.what, ""));
+            first.what = format!("{exits}, {}", crash.what);
         }
         first.count += 1;
         first.nodes.extend(crash.nodes);

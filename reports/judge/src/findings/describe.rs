@@ -1,7 +1,8 @@
 //! Turns anomalies and broken gates into findings. Crashes have their own module.
 
-use splitbrain_history::History;
-use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use consistency_checker::final_state::lost_write;
+use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, operation};
 use splitbrain_record::{Check, CheckName, Finding, Incident, Outcome, Proof, Symptom};
 
 use super::context::Context;
@@ -36,8 +37,13 @@ pub(crate) fn anomalies(
 
         let mut what = wording::anomalies(count, kind);
         what.extend(examples.first().map(|first| format!(": {}", first.explanation.join(" "))));
+        let is_final = |judgement: &Judgement| {
+            judgement.checker == lost_write::NAME && judgement.found.contains_key(&kind)
+        };
         let finding = Finding {
             count,
+            is_lost_delete: kind == AnomalyKind::Resurrected && judgements.iter().any(is_final),
+            rests_on: examples.first().and_then(|first| definite_failure(first, history)),
             nodes: culprits.filter_map(|culprit| culprit.node).collect(),
             keys: examples.iter().take(KEYS_MAX).map(|example| example.key.clone()).collect(),
             ..Finding::new(Symptom::Anomaly(kind), what)
@@ -45,6 +51,19 @@ pub(crate) fn anomalies(
         findings.push(run.dated(finding, violation::first_proven(kind, judgements, history)));
     }
     findings.into_iter().map(|finding| matched(finding, run)).collect()
+}
+
+/// Returns the error of a write in an anomaly's proof that we were told had no effect.
+fn definite_failure(anomaly: &Anomaly, history: &History) -> Option<String> {
+    let proof = anomaly.operations.iter().filter_map(|id| history.operations.get(id.0 as usize));
+    proof.filter(|write| !write.op.is_read()).find_map(|write| match &write.outcome {
+        outcome @ operation::Outcome::Fail(why)
+            if outcome.is_refusal() && !outcome.is_unmet_condition() =>
+        {
+            Some(why.to_string())
+        }
+        _ => None,
+    })
 }
 
 /// Returns a finding for each broken check, unless anomalies or crashes broke it.

@@ -9,7 +9,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Check, CheckName, Event, Finding, KnownBug, Outcome, RunSetup, Symptom};
 
 use super::context::Context;
-use super::template::occurs;
+use super::template::{occurs, template};
 
 /// How the message of a crash begins if only a log shows it.
 pub(super) const LOGGED: &str = "logged: ";
@@ -36,9 +36,25 @@ pub(super) fn matched(
     Finding { resembles: resembles.filter(|_| bug.is_none()), bug, ..finding }
 }
 
+/// Returns the `message` that matches this crash and no other: its words and where they came from, and a
+/// `$` to say that there are no more.
+pub(super) fn exact_pattern(crash: &Finding) -> Option<String> {
+    let message = crash.message.as_ref()?;
+    let prefix = if crash.is_only_logged() { LOGGED } else { "" };
+    let mut pattern = template(&format!("{prefix}{message}"))?;
+
+    let frame = crash.frames.first().filter(|frame| !message.contains(*frame));
+    let function = frame.and_then(|frame| template(frame.split('(').next()?));
+    pattern.extend(function.map(|function| format!(" at {function}")));
+    Some(pattern + "$")
+}
+
 fn says(finding: &Finding, pattern: &str) -> bool {
     let is_crash = finding.symptom == Symptom::Check(CheckName::NoCrash);
     match &finding.message {
+        _ if is_crash && pattern.ends_with('$') => {
+            exact_pattern(finding).as_deref() == Some(pattern)
+        }
         // An entry for a panic that the process survives must not cover its death.
         Some(message) if finding.is_only_logged() => occurs(pattern, &format!("{LOGGED}{message}")),
         // The exit status is the same for most crashes.

@@ -2,7 +2,7 @@
 //! different workloads.
 
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{CheckName, Invariant, Metric, Symptom};
+use splitbrain_record::{CheckName, Finding, Invariant, Metric, Symptom};
 
 /// The gates that fail if the store is too slow.
 const TIME_LIMITS: [CheckName; 5] = [
@@ -33,6 +33,15 @@ pub enum Severity {
 }
 
 impl Severity {
+    /// Returns a finding's class.
+    pub fn for_finding(finding: &Finding) -> Severity {
+        if finding.is_lost_delete {
+            Severity::Loss
+        } else {
+            Severity::for_symptom(&finding.symptom)
+        }
+    }
+
     /// Returns a symptom's class.
     pub fn for_symptom(symptom: &Symptom) -> Severity {
         use AnomalyKind::*;

@@ -5,7 +5,8 @@
 //! late, so we don't fail the run. A store that is stuck but idle doesn't need a CPU, so a busy
 //! machine does not excuse it.
 
-use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{Event, EventRecord};
 
 use super::Window;
@@ -61,7 +62,18 @@ impl Starvation {
 
     /// Collects the periods that end after `since`.
     pub fn from_events(events: &[EventRecord], since: Micros) -> Starvation {
-        let later = events.iter().filter(|record| record.us > since);
+        Starvation::collect(events.iter().filter(|record| record.us > since))
+    }
+
+    /// Collects the periods in which one node waited for a CPU, or in which we could not reach it.
+    pub fn of_node(events: &[EventRecord], node: NodeId) -> Starvation {
+        Starvation::collect(events.iter().filter(|record| match record.event {
+            Event::NodeStarved { node: starved, .. } => starved == node,
+            ref event => matches!(event, Event::PortForwardBroken(_)),
+        }))
+    }
+
+    fn collect<'e>(later: impl Iterator<Item = &'e EventRecord> + Clone) -> Starvation {
         let periods: Vec<Period> = later.clone().filter_map(Period::from_event).collect();
         let longest = periods.iter().map(|period| period.window.length()).max();
         let has_broken_forward =
@@ -94,10 +106,24 @@ impl Starvation {
     }
 }
 
+/// Returns whether the other nodes served requests during `period`, and responded to nearly all of them
+/// within half the `timeout`. The machine then had enough CPU time for us and for them.
+pub fn has_prompt_peers(history: &History, node: NodeId, period: Window, timeout: Micros) -> bool {
+    let is_elsewhere = |sent: &&Operation| sent.first_node().is_some_and(|other| other != node);
+    let sent = history.operations.iter().filter(|sent| period.contains(sent.invoked.at));
+    let others = sent.filter(is_elsewhere).filter(|sent| !sent.is_standing());
+
+    let (mut ended, mut prompt, mut has_served) = (0, 0, false);
+    for (sent, end) in others.filter_map(|sent| Some((sent, sent.completed?))) {
+        ended += 1;
+        prompt += usize::from((end.at - sent.invoked.at).0 < timeout.0 / 2);
+        has_served |= sent.reply().is_some();
+    }
+    has_served && 10 * prompt >= 9 * ended
+}
+
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::operation::NodeId;
-
     use super::*;
 
     #[test]

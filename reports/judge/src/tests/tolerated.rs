@@ -135,13 +135,13 @@ fn a_logged_disk_error_is_a_safe_stop_in_any_letter_case_but_only_after_a_disk_f
 }
 
 #[test]
-fn a_panic_that_no_crash_string_matches_is_only_quoted_beside_a_failure() {
+fn a_panic_that_no_crash_string_matches_is_quoted_but_fails_nothing() {
     let panic = OTHER_CRASH.replace("true", "false");
     let is_quoted =
         |run: &RunRecord| run.remarks.iter().any(|remark| remark.contains("bad snapshot"));
 
     let alone = judge_case("pass", &[], &[&panic]);
-    assert!(alone.result == Pass && !is_quoted(&alone));
+    assert!(alone.result == Pass && is_quoted(&alone));
     assert!(is_quoted(&judge_case("pass", &[], &[&panic, NEVER_SETTLED])));
 }
 
@@ -211,6 +211,10 @@ fn a_known_bug_does_not_cover_damage_from_before_its_fault() {
 fn the_suggested_entry_covers_its_failure() {
     for case in ["lost-write", "crash"] {
         let (mut events, history) = load_case(case, &[]);
+        let (line, clue) = ("panic: no entry 17".to_string(), splitbrain_record::Clue::Fatal);
+        let node = splitbrain_history::operation::NodeId(3);
+        let event = Event::CrashCause { node, start: None, line, frames: Vec::new(), clue };
+        events.push(EventRecord { us: events.last().unwrap().us, event });
         let failed = evaluate(&events, &history).unwrap().record;
         assert_eq!(failed.result, Fail);
 

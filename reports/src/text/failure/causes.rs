@@ -3,7 +3,7 @@
 //! For example, a store that never syncs loses writes in every test with a power failure. The simplest of
 //! those tests becomes the example, and we only name the others. One entry for `known` covers them all.
 
-use splitbrain_judge::findings::{causes, entry, group};
+use splitbrain_judge::findings::{causes, entry, group, is_silent_crash};
 use splitbrain_record::{Finding, Purpose, RunRecord, RunResult};
 
 use crate::text::layout::document::Document;
@@ -16,16 +16,21 @@ pub(crate) struct Example<'a> {
 }
 
 /// The runs that share a cause, each with its own finding. The first is the simplest.
-type Group<'a> = Vec<(&'a RunRecord, &'a Finding)>;
+pub(super) type Group<'a> = Vec<(&'a RunRecord, &'a Finding)>;
 
 /// Groups the failed tests. A canary or a control that fails has no cause, because no `known` entry would help.
-fn groups<'a>(runs: &[&'a RunRecord]) -> Vec<Group<'a>> {
+pub(super) fn groups<'a>(runs: &[&'a RunRecord]) -> Vec<Group<'a>> {
     let mut cases = Vec::new();
     for &run in runs.iter().filter(|run| run.purpose == Purpose::Test) {
         let failures = run.workloads().flat_map(RunRecord::failures);
         cases.extend(causes(failures).into_iter().map(|cause| (run, cause)));
     }
-    group(cases, |(_, cause)| cause)
+
+    let (silent, others): (Group<'a>, _) =
+        cases.into_iter().partition(|(_, cause)| is_silent_crash(cause));
+    let mut groups = group(others, |(_, cause)| cause);
+    groups.extend(silent.into_iter().map(|crash| vec![crash]));
+    groups
 }
 
 /// Picks the examples among runs that did not pass. The worst come last, so that they stay on the screen.

@@ -4,5 +4,6 @@ pub(crate) mod causes;
 pub(crate) mod clues;
 pub(crate) mod example;
 pub(crate) mod milestones;
+pub(crate) mod rows;
 pub(crate) mod story;
 pub(crate) mod symptoms;

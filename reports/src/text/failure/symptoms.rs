@@ -204,6 +204,7 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
         let proof = counterexample::proof(main.anomaly, &detail.history);
         exchanges::doubt_target(&mut doc, &proof, &detail.exchanges);
     }
+    doc.items("    ", finding.rests_on.as_deref().map(super::rows::doubt));
     if matches!(medium, Medium::Screen | Medium::Page) {
         example::section(&mut doc, main.anomaly, &detail.history);
     }

@@ -5,8 +5,8 @@ use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, units};
 
 use super::{database, proof, run};
 use crate::text::failure::causes::{self, Example};
-use crate::text::failure::story;
 use crate::text::failure::symptoms::Medium;
+use crate::text::failure::{rows, story};
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 use crate::text::sections::{
@@ -135,6 +135,7 @@ pub(crate) fn describe(
     if suite.database.is_none() && !findings::come_first(suite) && !suite.has_answer {
         causes::known_entries(doc, causes::entries(&problems));
     }
+    rows::section(doc, suite, &problems);
 
     database::section(doc, suite);
     if medium == Medium::Report && !(has_passed && findings::come_first(suite)) {

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_judge::{assertion_coverage, wording};
+use splitbrain_judge::findings::template;
+use splitbrain_judge::{assertion_coverage, quotes_the_store, wording};
 use splitbrain_record::{
     Check, CheckName, Event, FaultKind, Measurement, Metric, Outcome, Purpose, RunRecord,
     SuiteRecord, units,
@@ -22,6 +23,7 @@ pub(crate) fn all(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Vec<String> {
         let advice = if suite.plan.standard.is_empty() { " Add `faults` to a test." } else { "" };
         warnings.push(format!("the store was not tested under faults.{advice}"));
     }
+    warnings.extend(quotes(suite));
     warnings.extend(remarks(suite));
     // A bug may need a fault that did not run.
     if had_faults && suite.plan.over_budget.is_empty() {
@@ -59,7 +61,19 @@ fn unread_member(run: &RunRecord) -> Option<String> {
     Some(format!("the members changed, but their own copies of the data were not compared: {why}."))
 }
 
-/// Returns the remarks on the first few tests that have any. Skips canaries, since they are
+/// Quotes each distinct safe stop and each distinct panic once, with the first test that had it.
+fn quotes(suite: &SuiteRecord) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    let mut quotes = Vec::new();
+    for test in suite.runs.iter().filter(|run| run.purpose == Purpose::Test) {
+        let own = test.remarks.iter().filter(|fact| quotes_the_store(fact));
+        let new = own.filter(|fact| seen.insert(template(fact)));
+        quotes.extend(new.map(|fact| format!("in {}, {fact}.", test.name)));
+    }
+    quotes
+}
+
+/// Returns the other remarks on the first few tests that have any. Skips canaries, since they are
 /// expected to misbehave.
 fn remarks(suite: &SuiteRecord) -> Vec<String> {
     const TESTS_MAX: usize = 3;
@@ -67,7 +81,8 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     let mut tests: Vec<_> = suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
     // The remarks on a crash image only describe it.
     tests.retain(|test| test.crash_images.is_none());
-    tests.retain(|test| test.workloads().any(|workload| !workload.remarks.is_empty()));
+    let is_other = |fact: &&String| !quotes_the_store(fact);
+    tests.retain(|test| test.workloads().flat_map(|own| &own.remarks).any(|fact| is_other(&fact)));
     // The standard suite's first tests show how the store fails over. Many later faults are meant
     // to be too short for that.
     tests.retain(|test| test.resources.is_some() || !test.id.test.is_standard);
@@ -77,8 +92,13 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
         // Commands have no history, so the workload that runs alongside them has more to say.
         let remarks =
             test.workloads().map(|workload| &workload.remarks).max_by_key(|all| all.len());
-        warnings
-            .extend(remarks.into_iter().flatten().map(|fact| format!("in {}, {fact}.", test.name)));
+        warnings.extend(
+            remarks
+                .into_iter()
+                .flatten()
+                .filter(is_other)
+                .map(|fact| format!("in {}, {fact}.", test.name)),
+        );
     }
     if tests.len() > TESTS_MAX {
         let more = units::counted((tests.len() - TESTS_MAX) as u64, "more test");

@@ -35,7 +35,8 @@ use crate::support::time::{LogicalTime, NEVER, begin};
 use crate::support::unjudged;
 use crate::support::versions::{ABSENT, Parent, VersionId, Versions, beyond_registers, by_key};
 
-pub(crate) const NAME: &str = "lost-write";
+/// The checker's name.
+pub const NAME: &str = "lost-write";
 
 /// Judges registers. The verdict is `unknown` if a key with acknowledged writes has deletes,
 /// repeated values, no final read, or a final value that was never written.

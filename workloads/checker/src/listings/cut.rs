@@ -147,7 +147,7 @@ impl<'h> CutSets<'h> {
 
         let why = format!(
             "the list of {} {} cut short at {}, although {} exists; describe its pages with `next` \
-             (a driver must return them all), or use `set: {{ by-key: true }}`",
+             (a driver must return them all). If it has no more pages, its index has stopped growing",
             explanation::set(prefix),
             if cut.has_stopped_growing { "was" } else { "may have been" },
             counted(cut.longest as u64, "element"),

@@ -112,7 +112,7 @@ fn lists_that_stop_growing_while_more_keys_exist_are_undecided() {
     script.assert_cut_short();
     insta::assert_snapshot!(
         script.check("linearizable").reason(),
-        @"the list of s was cut short at 4 elements, although s/5 exists; describe its pages with `next` (a driver must return them all), or use `set: { by-key: true }`"
+        @"the list of s was cut short at 4 elements, although s/5 exists; describe its pages with `next` (a driver must return them all). If it has no more pages, its index has stopped growing"
     );
 }
 

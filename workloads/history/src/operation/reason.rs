@@ -32,6 +32,9 @@ impl Reason {
     /// The request never reached a node, not even in part.
     pub const NOT_SENT: &str = "not-sent";
 
+    /// The response exceeded one of our own limits.
+    pub const TOO_LARGE: &str = "response-too-large";
+
     /// The target or its driver has no request for this form of operation, so nothing was sent.
     pub const UNSUPPORTED: &str = "unsupported";
 

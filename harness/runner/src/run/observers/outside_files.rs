@@ -128,7 +128,9 @@ fn find(directory: &RunDirectory, nodes: u16, places: Places) -> Option<String> 
         NodeId::first(nodes).flat_map(|node| directory.data(node).canonicalize()).collect();
 
     let is_outside = |file: &PathBuf| {
-        let is_ours = file.parent() == Some(&run) || LOGS.iter().any(|log| file.ends_with(log));
+        let is_ours = file.parent() == Some(&run)
+            || LOGS.iter().any(|log| file.ends_with(log))
+            || file.strip_prefix(&run).is_ok_and(RunDirectory::is_own_copy);
         let has_changed =
             file.metadata().and_then(|file| file.modified()).is_ok_and(|at| at >= since);
         has_changed && !is_ours && !data.iter().any(|data| file.starts_with(data))

@@ -93,3 +93,10 @@ fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
     needs(Feature::FileLayer)
         || (needs(Feature::FailingWrites) && is_local && KernelFeature::FileLayer.is_available())
 }
+
+/// Returns how long it can take to prove that a node does not serve. Several of its operations must time
+/// out after its deadline.
+pub(crate) fn time_to_prove_stall(plan: &PlannedRun, target: &Target) -> Duration {
+    let liveness = plan.liveness.unwrap_or_default().duration();
+    2 * settle_timeout(target).max(liveness) + 10 * plan.timeout.duration()
+}

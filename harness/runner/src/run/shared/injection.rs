@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use splitbrain_faults::schedule::FaultPlan;
-use splitbrain_faults::{Injection, Injector};
+use splitbrain_faults::{DueSteps, Injection, Injector};
 use splitbrain_record::{Event, FaultRecord, Phase};
 use splitbrain_testbed::events::EventLog;
 use tokio::time::{Instant, timeout_at};
@@ -14,10 +14,10 @@ use crate::run::shared::demands::settle_timeout;
 use crate::suite::plan::PlannedRun;
 
 /// Starts injecting the load's faults.
-pub(crate) fn inject(run: &Run<'_>) -> Injection {
+pub(crate) fn inject(run: &Run<'_>) -> (Injection, DueSteps) {
     let mut plan = run.plan.fault_plan();
     plan.faults.retain(|fault| !fault.start.is_in_first_start());
-    injector(run).start_with_warm_up(&plan, first_writes(run))
+    injector(run).start_under_load(&plan, first_writes(run))
 }
 
 /// Returns a future that ends once each workload has an acknowledged write, since a fault can't

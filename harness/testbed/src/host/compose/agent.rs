@@ -24,6 +24,7 @@ use serde_json::{Value as Json, json};
 use super::addresses::AddedAddresses;
 use super::assertions::Volume;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
+use super::relays::Partners;
 use super::wiring;
 use crate::host::{ProcessInfo, container};
 use crate::linux::limits;
@@ -114,6 +115,7 @@ impl Agent {
                 json!(wiring::divert(&peers)?)
             }
             ComposeCall::AddedAddresses => json!(self.added.so_far()?),
+            ComposeCall::Partners => json!(Partners::own()?),
             ComposeCall::StartSwitch(nodes) => {
                 self.switch = Some(wiring::start_switch(nodes)?);
                 Json::Null

@@ -17,6 +17,8 @@ pub(super) enum ComposeCall {
     Divert(Vec<Interface>),
     /// Returns the addresses that the container has gained since `Divert`.
     AddedAddresses,
+    /// Returns the other ends of the container's TCP connections.
+    Partners,
     /// Run the switch between these interfaces.
     StartSwitch(Vec<(NodeId, Interface)>),
     /// Give the node's next start a new assertion file.

@@ -24,6 +24,7 @@ mod links;
 mod message;
 mod mounts;
 pub mod project;
+mod relays;
 mod startup;
 mod wiring;
 

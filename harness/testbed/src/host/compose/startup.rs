@@ -96,7 +96,7 @@ impl ProjectPlan {
         let switch = start_agents(&compose, &[derived.switch]).await?.remove(0);
 
         let nodes = topology.nodes.keys().copied().zip(started).collect();
-        let agents = Agents { nodes, switch };
+        let agents = Agents { nodes, switch, relays: Default::default() };
         agents.connect().await?;
         for agent in agents.nodes.values() {
             agent.call::<()>(ComposeCall::RotateAssertions).await?;

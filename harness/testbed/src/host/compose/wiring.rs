@@ -23,7 +23,7 @@ pub(super) struct Interface {
     name: String,
     index: u32,
     mac: Mac,
-    ips: Vec<IpAddr>,
+    pub(super) ips: Vec<IpAddr>,
     /// The interface's subnet addresses, which tell us which network it is on.
     subnets: Vec<IpAddr>,
 }

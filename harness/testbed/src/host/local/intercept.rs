@@ -4,6 +4,9 @@
 //! it. So we stop the node's thread at each fsync, and if the file is in its data directory, we
 //! offer the call to the `Breakpoints`.
 //!
+//! A signal can interrupt a call that we have not received yet, which a real disk never does. So we
+//! intercept only the calls that this start needs.
+//!
 //! We wrap the node's command line in the hidden subcommand `__intercept`. It installs a seccomp
 //! filter, sends the filter's listener to the harness over a socket in the node's directory, and
 //! execs the node. In the harness, one thread per started node handles the calls.
@@ -13,7 +16,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -77,29 +80,15 @@ const CALLS: &[(c_long, FileCall, &[Operand])] = {
     ]
 };
 
-/// The calls that we forward to a FUSE file layer. They are rare, so we include them in every
-/// filter.
-const LAYER_CALLS: &[c_long] = &[
-    libc::SYS_sync,
-    libc::SYS_syncfs,
+/// The calls that we forward to a FUSE file layer.
+const SYNC_CALLS: [c_long; 2] = [libc::SYS_sync, libc::SYS_syncfs];
+
+/// The calls that can create the data directory, which we forward to the layer too.
+const MKDIR_CALLS: &[c_long] = &[
     libc::SYS_mkdirat,
     #[cfg(target_arch = "x86_64")]
     libc::SYS_mkdir,
 ];
-
-/// The calls that fail with `EXDEV` if only one of their two paths is on a FUSE file layer.
-const TWO_PATHS: &[(c_long, &str, [Operand; 2])] = {
-    use Operand::*;
-    &[
-        #[cfg(target_arch = "x86_64")]
-        (libc::SYS_rename, "rename()", [Path(0), Path(1)]),
-        (SYS_RENAMEAT, "rename()", [At(0), At(2)]),
-        (libc::SYS_renameat2, "rename()", [At(0), At(2)]),
-        #[cfg(target_arch = "x86_64")]
-        (libc::SYS_link, "link()", [Path(0), Path(1)]),
-        (libc::SYS_linkat, "link()", [At(0), At(2)]),
-    ]
-};
 
 /// The calls that ext4 and XFS support, but that the kernel refuses on FUSE without asking the file layer.
 const UNSUPPORTED: [(Subcall, &str); 3] = [
@@ -132,13 +121,15 @@ pub(crate) fn exec_under_filter(args: &[OsString]) -> anyhow::Result<()> {
     let wanted = |call: FileCall| families.split(',').any(|name| name == call.name());
     let mut numbers: Vec<c_long> =
         CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
-    numbers.extend(TWO_PATHS.iter().map(|(number, ..)| number));
+    numbers.extend(SYNC_CALLS);
+    if !Path::new(directory).join("data").exists() {
+        numbers.extend(MKDIR_CALLS);
+    }
 
     let harness = UnixStream::connect(socket_in(&File::open(directory)?))
         .context("cannot connect to the harness")?;
-    let listener =
-        seccomp::install(&[&numbers, LAYER_CALLS].concat(), &UNSUPPORTED.map(|(call, _)| call))
-            .context("cannot install a seccomp filter")?;
+    let listener = seccomp::install(&numbers, &UNSUPPORTED.map(|(call, _)| call))
+        .context("cannot install a seccomp filter")?;
     descriptor::send(&harness, listener.0.as_fd()).context("cannot send the seccomp listener")?;
     // Close our copy of the listener. Otherwise, if the harness died, the node's calls would hang
     // instead of failing.
@@ -245,20 +236,8 @@ fn file_in_data(notification: &seccomp_notif, operand: Operand, data: &Path) -> 
 
 /// Describes a call that will fail only because `data` is on a FUSE file layer.
 fn unsupported(notification: &seccomp_notif, data: &Path) -> Option<String> {
-    if let Some((_, name)) = UNSUPPORTED.iter().find(|(call, _)| call.matches(notification)) {
-        return file_in_data(notification, Operand::Descriptor(0), data).map(|_| name.to_string());
-    }
-
-    let (_, name, operands) =
-        TWO_PATHS.iter().find(|(number, ..)| *number == c_long::from(notification.data.nr))?;
-    let [from, to] =
-        operands.map(|operand| resolve(notification.pid, &notification.data.args, operand));
-    let from = from?;
-    let to = to?;
-
-    let device = |path: &Path| Some(path.parent()?.metadata().ok()?.dev());
-    let crosses = from.starts_with(data) != to.starts_with(data) && device(&from) == device(&to);
-    crosses.then(|| format!("{name} into or out of `{{data}}`"))
+    let (_, name) = UNSUPPORTED.iter().find(|(call, _)| call.matches(notification))?;
+    file_in_data(notification, Operand::Descriptor(0), data).map(|_| name.to_string())
 }
 
 /// Returns what the file layer over `data` must do for a call, if anything.

@@ -247,7 +247,15 @@ impl LocalHost {
     /// fall back to another method.
     fn check_file_layer(&self, node: NodeId) -> anyhow::Result<()> {
         let orders = self.files.0.disk(node);
-        for call in health::unsupported(&orders) {
+        let mut calls = health::unsupported(&orders);
+        // The kernel refuses these with `EXDEV` before the layer sees them. This is its message.
+        if self.forwards_calls(node)
+            && super::log_tail::contains(&self.files.0.node(node), "ross-device link")
+        {
+            calls.insert("rename() into or out of `{data}`".to_string());
+        }
+
+        for call in calls {
             let message = format!("the file layer of {node} does not support {call}");
             let help = "configure the store to avoid that, or test it with faults that need no file layer, such as `kill`";
             self.state.watchdog.report(&self.events, &Diagnostic::new(message, help).to_string());

@@ -10,6 +10,7 @@ use splitbrain_history::operation::{NodeId, OpKind, Reply};
 use splitbrain_history::{Micros, Operation};
 use splitbrain_record::{EventRecord, GroupId, Role};
 
+use crate::measure::END;
 use crate::measure::groups::{Groups, role_in};
 
 /// The fewest operations that give a meaningful success rate.
@@ -18,9 +19,10 @@ pub(super) const SAMPLE_MIN: usize = 5;
 /// A lower success rate is treated as a fluke, caused for example by a role that was reported late.
 const SHARE_MIN: f64 = 0.1;
 
-/// A completed load operation.
+/// A load operation that was sent to a node.
 pub(super) struct Attempt<'h> {
     pub operation: &'h Operation,
+    /// [`END`] while it is still waiting for a response.
     pub ended: Micros,
     pub node: NodeId,
     pub kind: OpKind,
@@ -31,7 +33,7 @@ pub(super) struct Attempt<'h> {
     pub is_served: Option<bool>,
 }
 
-/// Returns the operations that were sent and have completed.
+/// Returns the operations that were sent. One that is still waiting has not been served.
 pub(super) fn attempts<'h>(
     events: &[EventRecord],
     load: impl Iterator<Item = &'h Operation>,
@@ -41,7 +43,7 @@ pub(super) fn attempts<'h>(
     let mut attempts = Vec::new();
 
     for operation in load.filter(|operation| !operation.outcome.is_unsupported()) {
-        let Some((node, end)) = operation.first_node().zip(operation.completed) else { continue };
+        let Some(node) = operation.first_node() else { continue };
         let sent = operation.invoked.at;
         let group = groups.owner(operation.op.key(), sent).unwrap_or(GroupId::DEFAULT);
         let changes =
@@ -51,7 +53,7 @@ pub(super) fn attempts<'h>(
         let kind = operation.op.kind();
         attempts.push(Attempt {
             operation,
-            ended: end.at,
+            ended: operation.completed.map_or(END, |end| end.at),
             node,
             kind,
             role,
@@ -91,7 +93,7 @@ impl Baseline {
         let mut before = BTreeMap::<_, Results>::new();
         let mut whole_load = BTreeMap::<_, Results>::new();
         for &Attempt { ended, node, kind, role, is_served, .. } in attempts {
-            let Some(is_served) = is_served else { continue };
+            let Some(is_served) = is_served.filter(|_| ended != END) else { continue };
             whole_load.entry(kind).or_default().entry(node).or_default().push(is_served);
             if ended < first_fault {
                 let results = before.entry((kind, role == Role::Leader)).or_default();
@@ -117,7 +119,8 @@ impl Baseline {
     /// then a node that serves an operation kind at all might be expected to serve every such
     /// operation.
     pub(super) fn at_most(&self, attempt: &Attempt<'_>) -> f64 {
-        let may_serve = || share(&self.whole_load[&attempt.kind][&attempt.node]) >= SHARE_MIN;
+        let own = self.whole_load.get(&attempt.kind).and_then(|all| all.get(&attempt.node));
+        let may_serve = || own.is_none_or(|own| share(own) >= SHARE_MIN);
         let is_open = self.shares.is_empty() && attempt.role != Role::Follower && may_serve();
         if is_open { 1.0 } else { self.expected(attempt) }
     }
@@ -126,8 +129,8 @@ impl Baseline {
     /// whatever all other nodes serve at the end. We need two other nodes, so that at least one is
     /// a follower.
     fn do_others_serve(&self, attempt: &Attempt<'_>) -> bool {
-        let others =
-            self.whole_load[&attempt.kind].iter().filter(|(node, _)| **node != attempt.node);
+        let all = self.whole_load.get(&attempt.kind).into_iter().flatten();
+        let others = all.filter(|(node, _)| **node != attempt.node);
         let mut results = others.map(|(_, results)| results);
         results.clone().count() >= 2
             && results.all(|results| results.ends_with(&[true; SAMPLE_MIN]))

@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use splitbrain_history::operation::Reply;
+use splitbrain_history::operation::{Reason, Reply};
 use splitbrain_history::{History, Kind, Micros, Operation};
 use splitbrain_record::{EventRecord, Phase};
 use splitbrain_workloads::rewrite;
 
-use super::{Deadline, Service, describe, time_of, worst};
+use super::{Deadline, Service, describe, reason, time_of, worst};
 use crate::measure::{END, Window};
 
 /// Judges the final reads and the rewrites.
@@ -30,6 +30,7 @@ pub fn judge_keys(events: &[EventRecord], history: &History) -> Service {
     let after_faults = [
         judge_rewrites(kind, &rewrites, &deadline),
         judge_reads(&reads, &deadline),
+        judge_unread(&reads, &deadline),
         judge_watches(&rewrites),
     ];
 
@@ -68,6 +69,33 @@ fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     }
 }
 
+/// Some node must serve each final read. If we gave up sooner than the deadline, the checkers say that
+/// they lack those reads.
+fn judge_unread(operations: &[&Operation], deadline: &Deadline) -> Service {
+    let reads = operations.iter().filter(|read| read.is_final() && !read.op.is_local());
+    let (served, mut unread): (Vec<&Operation>, Vec<&Operation>) =
+        reads.partition(|read| read.reply().is_some());
+
+    let served: BTreeSet<_> = served.iter().map(|read| read.op.key()).collect();
+    unread.retain(|read| !served.contains(read.op.key()) && is_unserved(read));
+    let Some((first, last)) = unread.first().zip(unread.last()) else { return Service::Restored };
+
+    match deadline.judge("no node served a final read", first, last) {
+        failed @ Service::Failed(_) if served.is_empty() => failed,
+        failed @ Service::Failed(_) => of_key(failed, last),
+        _ => Service::Restored,
+    }
+}
+
+/// Returns whether a read without a reply is the store's doing, and not a limit of ours or of the target.
+fn is_unserved(read: &Operation) -> bool {
+    let outcome = &read.outcome;
+    !outcome.is_unsupported()
+        && !outcome.is_no_replica()
+        && outcome.as_invalid().is_none()
+        && reason(read) != Reason::TOO_LARGE
+}
+
 /// Each key must eventually accept its rewrite.
 fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> Service {
     let mut by_key: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
@@ -104,23 +132,27 @@ fn of_key(service: Service, operation: &Operation) -> Service {
 
 /// A node must not keep refusing one final read while it serves others.
 fn judge_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
-    let mut first_failures = BTreeMap::new();
+    let mut failures = BTreeMap::new();
     let mut previous_at_node = BTreeMap::new();
     for read in operations.iter().filter(|read| read.is_final() && !read.op.is_local()) {
         let subject = (read.first_node(), read.op.key());
         let previous = previous_at_node.insert(read.first_node(), read);
         if read.reply().is_some() || previous.is_none_or(|previous| previous.reply().is_none()) {
-            first_failures.remove(&subject);
+            failures.remove(&subject);
             continue;
         }
 
-        let first = first_failures.entry(subject).or_insert(read);
+        let (first, last) = failures.entry(subject).or_insert((read, read));
+        *last = read;
         if let failed @ Service::Failed(_) = deadline.judge("a key could not be read", first, read)
         {
             return of_key(failed, read);
         }
     }
-    Service::Restored
+
+    // The node never served these keys, although we asked again.
+    let repeated = failures.into_values().filter(|(first, last)| first.id != last.id);
+    worst(repeated.map(|(first, last)| deadline.judge("a key could not be read", first, last)))
 }
 
 /// A watch that was open when the rewrites started must see at least one rewrite.

@@ -37,6 +37,7 @@ pub enum Service {
 }
 
 /// The time by which the healed cluster must serve again. Starved time does not count.
+#[derive(Clone)]
 pub struct Deadline {
     /// When the last fault ended or, if there were no faults, when the load started.
     healed: Micros,
@@ -66,8 +67,11 @@ impl Deadline {
 
     /// Returns the deadline after the audit's restart, or `None` if the nodes have not come back from it.
     pub fn after_restart(events: &[EventRecord]) -> Option<Deadline> {
+        Deadline::after(events, time_of(events, Phase::Restarted)?)
+    }
+
+    fn after(events: &[EventRecord], healed: Micros) -> Option<Deadline> {
         let Event::Setup(setup) = &events.first()?.event else { return None };
-        let healed = time_of(events, Phase::Restarted)?;
         let starvation = Starvation::from_events(events, healed);
         Some(Deadline { healed, limit: Deadline::limit(setup), starvation })
     }
@@ -162,6 +166,7 @@ fn describe(failed: &Operation) -> String {
 
 fn reason(failed: &Operation) -> &str {
     match &failed.outcome {
+        _ if failed.completed.is_none() => "no response",
         Outcome::Fail(why) | Outcome::Info(why) => &why.0,
         Outcome::Ok(_) if failed.op.is_read() => "an empty response",
         Outcome::Ok(_) => "no effect",

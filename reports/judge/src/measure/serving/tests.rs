@@ -1,7 +1,7 @@
 //! Tests on synthetic three-node runs. n1 leads, a fault lasts from 2 s to 3 s, and the limit is 4
 //! s.
 
-use splitbrain_history::operation::{ClientId, Key, NodeId, Reason, Reply, Value};
+use splitbrain_history::operation::{ClientId, Consistency, Key, NodeId, Reason, Reply, Value};
 use splitbrain_history::{Header, Origin, Timestamp, jsonl};
 use splitbrain_record::{Role, json};
 
@@ -119,7 +119,7 @@ fn a_cluster_of_followers_does_not_serve() {
 
 #[test]
 fn starvation_delays_the_deadline_but_proves_no_service() {
-    let history = writes(8_000, |node, ms| node != 3 || ms < HEALED);
+    let history = writes(8_000, |_, ms| ms < HEALED);
     let starved = [at(6_000, Event::Starved(Micros(2_000_000)))];
 
     assert!(matches!(judge_nodes(&events(&starved), &history), Service::Unproven(_)));
@@ -156,4 +156,50 @@ fn a_fault_that_leaves_no_baseline_does_not_hide_a_collapsed_rate() {
 
     assert!(matches!(judge_nodes(&events(&early), &one_in_four), Service::Unproven(_)));
     assert_eq!(judge_nodes(&events(&early), &writes(9_000, |_, _| true)), Service::Restored);
+}
+
+/// Returns a final read at n1 every 10 ms. `read` chooses its key, and whether it is served or times out.
+fn final_reads(from_ms: u64, until_ms: u64, read: impl Fn(u64) -> (&'static str, bool)) -> History {
+    let mut writer = jsonl::Writer::new(Vec::new(), Header::new("register", 3)).unwrap();
+    for index in from_ms / 10..until_ms / 10 {
+        let (key, is_served) = read(index);
+        let stamp = |step| Timestamp { seq: 2 * index + step, at: Micros(index * 10_000 + step) };
+        let op = Op::Read { key: Key::new(key), consistency: Consistency::Linearizable };
+        let outcome = if is_served {
+            Outcome::Ok(Reply::Read(None))
+        } else {
+            Outcome::Info(Reason::new("timeout"))
+        };
+        let client = ClientId(index as u32);
+        writer.invoke(stamp(0), client, Some(NodeId(1)), Origin::Final, &op).unwrap();
+        writer.complete_at(stamp(1), client, None, None, &outcome).unwrap();
+    }
+    jsonl::read(&writer.finish().unwrap()[..]).unwrap()
+}
+
+#[test]
+fn final_reads_that_hang_fail() {
+    let events = events(&[at(12_000, Event::Phase(Phase::Rewrite))]);
+    let reads = |until| final_reads(5_000, until, |_| ("r0", false));
+    assert_eq!(judge_keys(&events, &reads(6_000)), Service::Restored);
+    assert!(matches!(judge_keys(&events, &reads(9_000)), Service::Failed(_)));
+}
+
+#[test]
+fn a_key_that_a_node_never_served_is_unproven_if_we_stopped_asking_too_soon() {
+    let events = events(&[at(12_000, Event::Phase(Phase::Rewrite))]);
+    let read = |index: u64| if index.is_multiple_of(2) { ("r0", true) } else { ("r1", false) };
+    assert!(matches!(judge_keys(&events, &final_reads(5_000, 6_000, read)), Service::Unproven(_)));
+}
+
+#[test]
+fn beside_prompt_peers_only_a_nodes_own_wait_delays_its_deadline() {
+    let history = writes(9_000, |node, ms| node != 3 || ms < HEALED);
+    let service = |node| {
+        let waited = Micros(4_000_000);
+        let starved = Event::NodeStarved { node: NodeId(node), waited, during: waited };
+        judge_nodes(&events(&[at(8_000, starved)]), &history)
+    };
+    assert!(matches!(service(1), Service::Failed(_)));
+    assert!(matches!(service(3), Service::Unproven(_)));
 }

@@ -22,7 +22,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_drivers::url::{Identity, invalid, variable};
 use splitbrain_drivers::{Consistency, OpError, Operation, Step, Store, Transaction, result};
 
-use super::{CommandError, to_json};
+use super::{CommandError, NO_MATCH, to_json};
 
 /// The key that `prepare` writes.
 const MARKER: &str = "splitbrain-prepared";
@@ -32,6 +32,7 @@ const MARKER: &str = "splitbrain-prepared";
 const SELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
 const UNAUTHORIZED: i32 = 13;
+const NOT_A_REPLICA_SET: i32 = 123;
 
 const PRIMARY: SelectionCriteria = SelectionCriteria::ReadPreference(ReadPreference::Primary);
 
@@ -155,10 +156,10 @@ impl Session {
             Operation::List { prefix, .. } => return self.list(&prefix, is_final).await,
             Operation::Write { key, value } => (Step::Write(key, value), None),
             Operation::Append { key, value } => (Step::Append(key, value), None),
-            Operation::Delete { key } => (Step::Delete(key), None),
+            Operation::Delete { key } => return self.delete(&key).await,
             Operation::Increment { key, by } => (Step::Increment(key, by), None),
             Operation::CompareAndSet { key, expect, value } => {
-                return self.compare_and_set(key, expect, value).await.map_err(classify);
+                return self.compare_and_set(&key, expect, value).await;
             }
             Operation::Transaction(request) => return self.transact(request).await,
             other => return Err(OpError::unsupported(other)),
@@ -279,19 +280,50 @@ impl Session {
 
     async fn compare_and_set(
         &self,
-        key: String,
+        key: &str,
         expect: Option<i64>,
         value: i64,
-    ) -> Result<Json, Error> {
+    ) -> Result<Json, OpError> {
         let done = if let Some(old) = expect {
             let set = doc! { "$set": { "v": value } };
-            self.pairs.update_one(doc! { "_id": key, "v": old }, set).await?.matched_count == 1
+            let update = self.pairs.update_one(doc! { "_id": key, "v": old }, set);
+            update.await.map_err(classify)?.matched_count == 1
         } else {
             let create = doc! { "$setOnInsert": { "v": value } };
             let update = self.pairs.update_one(doc! { "_id": key }, create).upsert(true);
-            update.await?.upserted_id.is_some()
+            update.await.map_err(classify)?.upserted_id.is_some()
         };
+
+        if !done {
+            self.confirm(key, |current| current != expect.map(Json::from)).await?;
+        }
         Ok(json!({ "done": done }))
+    }
+
+    async fn delete(&self, key: &str) -> Result<Json, OpError> {
+        if self.pairs.delete_one(doc! { "_id": key }).await.map_err(classify)?.deleted_count == 0 {
+            self.confirm(key, |current| current.is_none()).await?;
+        }
+        Ok(json!({}))
+    }
+
+    /// Fails unless a key's current value explains why a write changed nothing. Such a write doesn't wait
+    /// for a majority, so a deposed primary acknowledges it too.
+    async fn confirm(
+        &self,
+        key: &str,
+        explains: impl FnOnce(Option<Json>) -> bool,
+    ) -> Result<(), OpError> {
+        let read = self.pairs.find_one(doc! { "_id": key }).selection_criteria(PRIMARY);
+        let read = read.read_concern(ReadConcern::linearizable());
+        let is_confirmed = match read.max_time(Duration::from_secs(1)).await {
+            Ok(found) => explains(found.map(|found| to_json(found.get("v")))),
+            // A standalone server can't be deposed.
+            Err(error) => {
+                matches!(&*error.kind, ErrorKind::Command(why) if why.code == NOT_A_REPLICA_SET)
+            }
+        };
+        if is_confirmed { Ok(()) } else { Err(OpError::Failed(NO_MATCH.to_string())) }
     }
 
     async fn find_marker(&self) -> Result<Option<Document>, Error> {

@@ -30,6 +30,9 @@ const DATABASE: &str = "splitbrain";
 const PAIRS: &str = "pairs";
 const LISTS: &str = "lists";
 
+/// The error for a write that a deposed primary may have matched against old data.
+const NO_MATCH: &str = "unconfirmed-no-match";
+
 const OP_MSG: i32 = 2013;
 
 /// Where an OP_MSG's body starts: after five 32-bit fields and one byte for the section's kind.
@@ -97,6 +100,8 @@ enum CommandError {
     Server { code: i64, name: String, message: String, is_write_concern: bool },
     /// We got no usable response, and must close the connection.
     Connection(String),
+    /// A write matched no document, but a linearizable read did not confirm that there is none.
+    NoMatch,
 }
 
 impl<E: std::error::Error> From<E> for CommandError {
@@ -132,6 +137,7 @@ impl CommandError {
     fn outcome(self) -> OpError {
         let is_definite = self.is_not_primary();
         match self {
+            CommandError::NoMatch => OpError::Failed(NO_MATCH.to_string()),
             CommandError::Server { name, .. } if is_definite => OpError::Failed(name),
             CommandError::Server { name, .. } | CommandError::Connection(name) => {
                 OpError::Unknown(name)
@@ -143,6 +149,7 @@ impl CommandError {
     fn aborted(self) -> OpError {
         match self {
             CommandError::Server { name, .. } => OpError::Failed(name),
+            CommandError::NoMatch => self.outcome(),
             // Report an unknown outcome, because only that closes the connection.
             CommandError::Connection(why) => OpError::Unknown(why),
         }
@@ -270,14 +277,34 @@ impl Connection {
                 self.update(LISTS, upsert(key, doc! { "$push": { "v": value } }), options).await?;
                 Ok(json!({}))
             }
-            Step::Delete(key) => {
-                let mut command =
-                    doc! { "delete": PAIRS, "deletes": [{ "q": { "_id": key }, "limit": 1 }] };
-                command.extend(options);
-                self.command(DATABASE, command).await?;
-                Ok(json!({}))
-            }
+            Step::Delete(key) => self.remove(&key, options).await.map(|_| json!({})),
             Step::Increment(key, by) => self.increment(key, by, options).await,
+        }
+    }
+
+    /// Deletes a key, and returns whether it existed.
+    async fn remove(&mut self, key: &str, options: Document) -> Result<bool, CommandError> {
+        let mut command = doc! { "delete": PAIRS, "deletes": [{ "q": { "_id": key }, "limit": 1 }] };
+        command.extend(options);
+        Ok(number(self.command(DATABASE, command).await?.get("n")) == Some(1))
+    }
+
+    async fn delete(&mut self, key: String, options: Document) -> Result<Json, CommandError> {
+        if !self.remove(&key, options).await? && self.current_value(&key).await?.is_some() {
+            return Err(CommandError::NoMatch);
+        }
+        Ok(json!({}))
+    }
+
+    /// Reads a key after a write that changed nothing. Such a write doesn't wait for a majority, so a
+    /// deposed primary acknowledges it too.
+    async fn current_value(&mut self, key: &str) -> Result<Option<Json>, CommandError> {
+        let options =
+            doc! { "readConcern": { "level": "linearizable" }, "maxTimeMS": READ_TIME_MAX_MS };
+        match self.find(PAIRS, key, options).await {
+            Ok(mut values) => Ok(values.pop()),
+            Err(CommandError::Server { .. }) => Err(CommandError::NoMatch),
+            Err(error) => Err(error),
         }
     }
 
@@ -309,9 +336,9 @@ impl Connection {
         options: Document,
     ) -> Result<Json, CommandError> {
         let update = match expect {
-            Some(old) => doc! { "q": { "_id": key, "v": old }, "u": { "$set": fields(value) } },
+            Some(old) => doc! { "q": { "_id": &key, "v": old }, "u": { "$set": fields(value) } },
             None => {
-                doc! { "q": { "_id": key }, "u": { "$setOnInsert": fields(value) }, "upsert": true }
+                doc! { "q": { "_id": &key }, "u": { "$setOnInsert": fields(value) }, "upsert": true }
             }
         };
 
@@ -320,6 +347,9 @@ impl Connection {
             Some(_) => number(answer.get("n")) == Some(1),
             None => answer.contains_key("upserted"),
         };
+        if !done && self.current_value(&key).await? == expect.map(Json::from) {
+            return Err(CommandError::NoMatch);
+        }
         Ok(json!({ "done": done }))
     }
 
@@ -535,7 +565,7 @@ impl MongoDb {
             }
             Operation::Write { key, value } => node.step(Step::Write(key, value), write).await,
             Operation::Append { key, value } => node.step(Step::Append(key, value), write).await,
-            Operation::Delete { key } => node.step(Step::Delete(key), write).await,
+            Operation::Delete { key } => node.delete(key, write).await,
             Operation::Increment { key, by } => node.step(Step::Increment(key, by), write).await,
             Operation::CompareAndSet { key, expect, value } => {
                 node.compare_and_set(key, expect, value, write).await

@@ -14,7 +14,7 @@ use splitbrain_record::{Event, EventRecord};
 use tokio::time::{Instant, sleep};
 
 use crate::run::shared::demands::may_write;
-use crate::run::shared::demands::settle_timeout;
+use crate::run::shared::demands::{settle_timeout, time_to_prove_stall};
 use crate::run::shared::history::ended_now;
 use crate::run::shared::history::with_history;
 use crate::run::shared::tolerated::missing_nodes;
@@ -64,11 +64,7 @@ pub(super) async fn await_evidence(
 ) -> anyhow::Result<()> {
     let from = workload.clock.now();
     let began = Instant::now();
-    // To prove that a node isn't serving requests, several operations must time out after its
-    // deadline.
-    let liveness = workload.plan.liveness.unwrap_or_default().duration();
-    let proof_limit =
-        2 * settle_timeout(&workload.target).max(liveness) + 10 * workload.plan.timeout.duration();
+    let proof_limit = time_to_prove_stall(workload.plan, &workload.target);
 
     let mut has_explained = false;
     while may_write(&workload.target)

@@ -7,13 +7,14 @@
 
 mod after_faults;
 mod backup;
+mod between_steps;
 mod live_check;
 mod retry;
 
 use std::pin::pin;
 
 use futures_util::future::try_join_all;
-use splitbrain_faults::Injection;
+use splitbrain_faults::{DueSteps, Injection};
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, Phase, StopRecord};
@@ -25,6 +26,7 @@ use crate::run::observers::resources::ResourceObserver;
 use crate::run::phases::load::after_faults::await_failover;
 use crate::run::phases::load::after_faults::await_outcome;
 use crate::run::phases::load::backup::back_up_under_load;
+use crate::run::phases::load::between_steps::{hold_steps, must_serve_between_steps};
 use crate::run::phases::load::live_check::LiveCheck;
 use crate::run::phases::load::retry::complete_faults;
 use crate::run::shared::context::CleanupState;
@@ -52,10 +54,12 @@ pub(super) async fn run_load(run: &Run<'_>, unfinished: &mut CleanupState) -> an
 
     let resources = ResourceObserver::start(run.plan, &run.cluster).await;
     run.events.emit(Event::Phase(Phase::Load));
-    let injection = unfinished.injection.insert(inject(run));
+    let (injection, due_steps) = inject(run);
+    let injection = unfinished.injection.insert(injection);
+    let due_steps = must_serve_between_steps(run).then_some(due_steps);
     unfinished.is_under_load = true;
 
-    let (steering, shed_by_workload) = drive_loads(run, &live_check, injection).await?;
+    let (steering, shed_by_workload) = drive_loads(run, &live_check, injection, due_steps).await?;
 
     for (workload, shed) in run.workloads().zip(shed_by_workload) {
         workload.events.emit_own(Event::LoadEnded { shed });
@@ -89,6 +93,7 @@ async fn drive_loads(
     run: &Run<'_>,
     live_check: &LiveCheck,
     injection: &mut Injection,
+    due_steps: Option<DueSteps>,
 ) -> anyhow::Result<(Steering, Vec<u64>)> {
     let (stop, is_stopped) = watch::channel(false);
     let drives: Vec<_> = run.loads.iter().map(|load| load.drive(is_stopped.clone())).collect();
@@ -100,7 +105,7 @@ async fn drive_loads(
         if steering != Steering::ByPlan {
             return Ok(());
         }
-        tokio::join!(run_faults(run, injection), back_up_under_load(run.observed())).0
+        tokio::join!(run_faults(run, injection, due_steps), back_up_under_load(run.observed())).0
     };
 
     tokio::select! {
@@ -117,13 +122,18 @@ async fn drive_loads(
 }
 
 /// Lets the faults run for the planned duration, heals them, and waits until there is enough evidence.
-async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<()> {
+async fn run_faults(
+    run: &Run<'_>,
+    injection: &mut Injection,
+    due_steps: Option<DueSteps>,
+) -> anyhow::Result<()> {
     // A run with a backup does not stop after its faults, because the backup must be made under load.
     let stops_after_faults = matches!(run.plan.stop, Stop::AfterFaults | Stop::AfterFailover)
         && run.observed().plan.backup.is_none();
     tokio::select! {
         () = tokio::time::sleep(run.plan.duration.duration()) => {}
         over = complete_faults(run, injection), if stops_after_faults => over?,
+        stuck = hold_steps(run, due_steps) => stuck?,
         // Once the load can send no more requests, there is nothing left to record.
         () = run.main_load().await_requests(u64::MAX), if run.plan.is_recorded() => {}
         over = await_failover(run.observed()), if run.plan.stop == Stop::AfterFailover => over?,

@@ -106,7 +106,7 @@ async fn restart_alone(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> 
 
 /// Reruns the plan's tasks, because an interrupted task's leftovers are only read when it runs again.
 async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
-    let injection = unfinished.injection.insert(inject(run));
+    let injection = unfinished.injection.insert(inject(run).0);
     injection.ended().await;
     heal(&run.events, injection).await?;
     unfinished.injection = None;

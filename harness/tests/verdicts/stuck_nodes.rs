@@ -1,0 +1,56 @@
+//! Tests that a node whose writes hang fails, and that a suite names each of its causes.
+
+use std::fs;
+
+use crate::support::exit_codes::FAIL;
+use crate::support::program::ends;
+use crate::support::toy::Toy;
+
+const PAUSE: &str = "{ pause: { node: n2, at: 1s, for: 100ms } }";
+
+fn hangs_after_a_pause() -> Toy {
+    Toy::new().nodes(2).flaw("hangs-after-pause").target("timeouts: { settle: 2s }")
+}
+
+#[test]
+fn prompt_reads_do_not_hide_writes_that_hang() {
+    hangs_after_a_pause()
+        .workload("{ register: { keys: 2, reads: 85, compare-and-sets: 0 } }")
+        .run("clients: 16")
+        .run(&format!("faults: [{PAUSE}]"))
+        .ends(FAIL, &["gate serving", "n2 served 0 of", "(write)"]);
+}
+
+#[test]
+fn the_next_step_does_not_cure_a_stuck_node() {
+    let kill = "{ kill: { node: n2, at: 500ms, for: 100ms } }";
+    hangs_after_a_pause()
+        .run("clients: 8")
+        .run("duration: 120s")
+        .run("stop: after-faults")
+        .run(&format!("steps: [{{ faults: [{PAUSE}] }}, {{ faults: [{kill}] }}]"))
+        .ends(FAIL, &["gate serving", "n2 served 0 of"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn three_unrelated_flaws_get_three_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let toy = Toy::new().nodes(2).flaw("hangs-after-pause").flaw("on-stop=SIGSEGV");
+    let toy = toy.flaw("memory-only=15-20").target("timeouts: { settle: 2s }");
+    let suite = toy.run(&format!("faults: [{PAUSE}]")).write_to(&directory)
+        + "- { name: stopped, workload: set, faults: [{ stop: { node: n2, at: 1s, for: 100ms } }] }\n\
+           - { name: killed, workload: set, faults: [{ kill: { node: all, at: 1s, for: 100ms } }] }\n";
+    fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+
+    let screen = ends(directory.path(), "run suite.yaml", FAIL, &["3 reasons"]);
+    let rows = screen.split("CAUSES").last().unwrap();
+    let words = [
+        "(lost-write), in killed",
+        "killed --prove",
+        "crashed, in stopped",
+        "serving failed, in only",
+    ];
+    let places = words.map(|text| rows.find(text).expect(rows));
+    assert!(places.is_sorted(), "{rows}");
+}
