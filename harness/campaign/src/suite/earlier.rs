@@ -2,14 +2,14 @@
 //!
 //! For example, a suite fails `pause` and `walk`, and `--only pause` then passes. We read those
 //! results from the newest to the oldest, and find that `walk` has still not passed. A pass only makes up for a
-//! failure under the same settings.
+//! failure under the same settings and the same kinds of fault, and not if a known bug appeared in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{RunResult, SuiteRecord, TestId};
+use splitbrain_record::{FaultKind, RunResult, SuiteRecord, TestId};
 use splitbrain_results::directory::{SuiteDirectory, created_at};
 
 use crate::campaign::log::Log;
@@ -65,7 +65,8 @@ impl Earlier {
     /// Returns what has not passed in the suite that `is_wanted`, newest first. For each choice of settings, we
     /// go back to its last complete run.
     pub fn failed(&self, is_wanted: impl Fn(&Request) -> bool) -> anyhow::Result<Vec<Failed>> {
-        let (mut decided, mut completed) = (BTreeSet::new(), BTreeSet::new());
+        let (mut listed, mut completed) = (BTreeSet::new(), BTreeSet::new());
+        let mut passes: BTreeMap<_, Vec<BTreeSet<FaultKind>>> = BTreeMap::new();
         let mut failed = Vec::new();
         for (path, request, log) in self.suites().filter(|(_, request, _)| is_wanted(request)) {
             let settings = settings(&request);
@@ -75,7 +76,16 @@ impl Earlier {
 
             let mut tests = BTreeSet::new();
             for (test, has_passed) in verdicts(&summary) {
-                if decided.insert((settings.clone(), test.clone())) && !has_passed {
+                let runs = || summary.runs.iter().filter(|run| run.id.test == *test);
+                let faults = runs().flat_map(|run| &run.faults).filter(|fault| !fault.optional);
+                let kinds: BTreeSet<FaultKind> = faults.map(|fault| fault.kind).collect();
+
+                let key = (settings.clone(), test.clone());
+                let later = passes.entry(key.clone()).or_default();
+                if has_passed {
+                    let is_clean = runs().all(|run| run.known_bugs_seen().is_empty());
+                    later.extend(is_clean.then_some(kinds));
+                } else if !later.iter().any(|had| had.is_superset(&kinds)) && listed.insert(key) {
                     tests.insert(test.to_string());
                 }
             }

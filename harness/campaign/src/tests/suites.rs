@@ -174,6 +174,22 @@ fn each_failure_is_rerun_with_its_own_settings_and_seed() {
 }
 
 #[test]
+fn a_pass_without_the_fault_does_not_make_up_for_a_failure() {
+    let mut project = Project::with_kills(&["a"]);
+    let args = Args { only: vec!["a".into()], ..Args::default() };
+    project.run(&args, |_| Script::Fails).unwrap();
+
+    let weaker = vec!["name: a, workload: set".to_string()];
+    let original = std::mem::replace(&mut project.tests, weaker);
+    project.run(&args, passes).unwrap();
+    assert_eq!(project.failed().len(), 1);
+
+    project.tests = original;
+    project.run(&args, passes).unwrap();
+    assert_eq!(project.failed().len(), 0);
+}
+
+#[test]
 fn parts_are_only_merged_if_they_tested_the_same_target_and_program() {
     let project = Project::with_kills(&["a", "b"]);
     let part = |part: &str, mode: Option<&str>| {
