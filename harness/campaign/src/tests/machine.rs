@@ -28,6 +28,8 @@ pub(super) enum Script {
     Passes,
     /// It passes, with another fault than the planned one.
     MissesFault,
+    /// It passes without any fault.
+    Idles,
     Undecided,
     /// It is undecided, because the machine is too busy.
     Overloaded,
@@ -201,7 +203,7 @@ fn write_files(job: &Job, script: Script, is_finished: bool) -> RunSetup {
         Script::Stalls => "real-stall",
         Script::Overruns if is_finished => "lost-write",
         Script::Undecided | Script::Overloaded => "fault-without-effect",
-        Script::Passes | Script::MissesFault | Script::Overruns => "pass",
+        Script::Passes | Script::MissesFault | Script::Idles | Script::Overruns => "pass",
     };
     let case =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../reports/judge/tests/runs").join(case);
@@ -216,6 +218,10 @@ fn write_files(job: &Job, script: Script, is_finished: bool) -> RunSetup {
     let setup =
         RunSetup { id, purpose, target, expectation, gates: Vec::new(), ..*recorded.clone() };
     **recorded = setup.clone();
+    if script == Script::Idles {
+        recorded.faults = 0;
+        events.retain(|record| !matches!(record.event, Event::FaultEnded(_)));
+    }
 
     for record in &mut events {
         if let Event::FaultEnded(fault) = &mut record.event {

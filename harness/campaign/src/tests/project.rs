@@ -88,7 +88,7 @@ impl Progress for Notes {
 
 pub(super) struct Project {
     root: TempDir,
-    pub tests: Vec<String>,
+    tests: Vec<String>,
     /// How many commands have run.
     clock: Cell<u64>,
 }

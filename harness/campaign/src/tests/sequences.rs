@@ -218,7 +218,13 @@ impl Sequence {
         let trouble = *[0.0, 0.0, 0.05, 0.5].choose(random).unwrap();
         let script = |id: &RunId| match id.replay {
             Some(Rerun::Old(_)) if !random.random_bool(trouble) => Script::Fails,
-            Some(_) if random.random_bool(trouble) => Script::MissesFault,
+            Some(_) if random.random_bool(trouble) => {
+                *[Script::MissesFault, Script::Fails].choose(random).unwrap()
+            }
+            // A kill matters most while a failure is only in its run's files.
+            None if matches!(args.signal, Some((Signal::Kill, _))) && random.random_bool(0.3) => {
+                Script::Fails
+            }
             _ if !random.random_bool(trouble) => Script::Passes,
             _ => *[Script::Fails, Script::Overruns, Script::Undecided, Script::Overloaded]
                 .choose(random)

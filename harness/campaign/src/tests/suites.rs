@@ -175,16 +175,13 @@ fn each_failure_is_rerun_with_its_own_settings_and_seed() {
 
 #[test]
 fn a_pass_without_the_fault_does_not_make_up_for_a_failure() {
-    let mut project = Project::with_kills(&["a"]);
+    let project = Project::with_kills(&["a"]);
     let args = Args { only: vec!["a".into()], ..Args::default() };
     project.run(&args, |_| Script::Fails).unwrap();
 
-    let weaker = vec!["name: a, workload: set".to_string()];
-    let original = std::mem::replace(&mut project.tests, weaker);
-    project.run(&args, passes).unwrap();
+    assert_eq!(project.run(&args, |_| Script::Idles).unwrap().result(), Pass);
     assert_eq!(project.failed().len(), 1);
 
-    project.tests = original;
     project.run(&args, passes).unwrap();
     assert_eq!(project.failed().len(), 0);
 }
