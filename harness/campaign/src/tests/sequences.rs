@@ -216,11 +216,11 @@ impl Sequence {
     fn execute(&mut self, command: Command, args: Args) {
         let random = &mut self.random;
         let trouble = *[0.0, 0.0, 0.05, 0.5].choose(random).unwrap();
+        let is_unfixed = random.random_bool(0.25);
         let script = |id: &RunId| match id.replay {
             Some(Rerun::Old(_)) if !random.random_bool(trouble) => Script::Fails,
-            Some(_) if random.random_bool(trouble) => {
-                *[Script::MissesFault, Script::Fails].choose(random).unwrap()
-            }
+            Some(Rerun::New(_)) if is_unfixed => Script::Fails,
+            Some(_) if random.random_bool(trouble) => Script::MissesFault,
             // A kill matters most while a failure is only in its run's files.
             None if matches!(args.signal, Some((Signal::Kill, _))) && random.random_bool(0.3) => {
                 Script::Fails

@@ -148,7 +148,10 @@ impl Cluster {
         let search = move || {
             let own_logs = logs::LOGS.iter().zip(offsets);
             let mut lines = own_logs.flat_map(|(log, since)| logs::lines(&folder.join(log), since));
-            lines.find_map(|line| up_to_disk_error(&line))
+
+            // The path would crowd out the message, and differ from test to test.
+            let path = format!("{}/", std::path::absolute(&folder).ok()?.display());
+            lines.find_map(|line| up_to_disk_error(&line.replace(&path, "")))
         };
         tokio::task::spawn_blocking(search).await.expect("the search does not panic")
     }
