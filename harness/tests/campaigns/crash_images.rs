@@ -58,16 +58,16 @@ fn a_correct_store_passes_and_the_report_counts_its_images() {
 
 #[test]
 #[ignore = "long"]
-fn a_search_begins_with_a_task_and_still_tries_other_moments() {
+fn a_search_soon_cuts_a_task_and_still_tries_other_moments() {
     needs!(Fuse, Namespaces);
     let task = r#"tasks: { mark: { steps: ['sh -c "sleep 0.5; echo >>{data}.marks"'], observe: 'sh -c "touch {data}.marks; wc -l <{data}.marks"' } }"#;
-    let (directory, _) = search(crashable_toy().with_positions().target(task), "-n 12", PASS);
+    let (directory, _) = search(crashable_toy().with_positions().target(task), "-n 20", PASS);
 
     let log = fs::read_to_string(directory.path().join("runs/latest/campaign.jsonl")).unwrap();
     let trials = log.lines().skip(1).map(|line| serde_json::from_str::<Trial>(line).unwrap());
     let in_task: BTreeMap<String, bool> =
         trials.filter_map(|trial| Some((trial.plan, trial.cut?.image.is_in_task))).collect();
-    assert_eq!(in_task.values().next(), Some(&true), "{in_task:?}");
+    assert!(in_task.values().any(|is_in_task| *is_in_task), "{in_task:?}");
     assert!(in_task.values().any(|is_in_task| !is_in_task), "{in_task:?}");
 }
 

@@ -132,7 +132,7 @@ class Handler(BaseHTTPRequestHandler):
         page = [values[key] for key in keys[:size]]
         following = keys[size] if len(keys) > size else None
 
-        if "phantom" in habits and not start and 25 < len(keys) < 100 and next(listings) % 2 == 0:
+        if "phantom" in habits and not start and 25 < len(keys) < 160 and next(listings) % 2 == 0:
             page.insert(0, "987654321")
         if following and "link" in habits:
             link = f"http://{listen}/list/{quote(prefix, safe='')}?from={quote(following, safe='')}"

@@ -140,9 +140,10 @@ fn a_follower_that_refuses_a_final_read_at_first_is_asked_again() {
 #[test]
 #[ignore = "long"]
 fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
+    // The audit samples the keys at even steps, so we break enough neighbors for any step.
     killed_until_the_end(2)
         .with_positions()
-        .flaw("refuse-after-restart=r.-[1-4]")
+        .flaw("refuse-after-restart=r0-1.?")
         .ends(FAIL, &["a key could not be read", "at n2", "unreadable"]);
 }
 

@@ -35,7 +35,7 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
 fn a_very_long_crash_line_in_a_log_is_still_a_crash() {
     behind(r#"(printf FATAL; head -c 1200000 /dev/zero | tr "\0" x; echo) >&2; exec "$@""#)
         .target("crash: [FATAL]")
-        .ends(FAIL, &["no-crash BROKEN"]);
+        .ends(FAIL, &["gate no-crash: n1 logged: FATALxxx"]);
 }
 
 #[test]

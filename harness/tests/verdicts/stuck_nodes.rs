@@ -37,10 +37,10 @@ fn the_next_step_does_not_cure_a_stuck_node() {
 fn three_unrelated_flaws_get_three_rows() {
     let directory = tempfile::tempdir().unwrap();
     let toy = Toy::new().nodes(2).flaw("hangs-after-pause").flaw("on-stop=SIGSEGV");
-    let toy = toy.flaw("memory-only=15-20").target("timeouts: { settle: 2s }");
+    let toy = toy.flaw("drops-after-restart").target("timeouts: { settle: 2s }");
     let suite = toy.run(&format!("faults: [{PAUSE}]")).write_to(&directory)
         + "- { name: stopped, workload: set, faults: [{ stop: { node: n2, at: 1s, for: 100ms } }] }\n\
-           - { name: killed, workload: set, faults: [{ kill: { node: all, at: 1s, for: 100ms } }] }\n";
+           - { name: killed, workload: set, faults: [{ kill: { node: n1, at: 1s, for: 100ms } }] }\n";
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
 
     let screen = ends(directory.path(), "run suite.yaml", FAIL, &["3 reasons"]);

@@ -43,8 +43,10 @@ pub(super) fn exact_pattern(crash: &Finding) -> Option<String> {
     let prefix = if crash.is_only_logged() { LOGGED } else { "" };
     let mut pattern = template(&format!("{prefix}{message}"))?;
 
-    let frame = crash.frames.first().filter(|frame| !message.contains(*frame));
-    let function = frame.and_then(|frame| template(frame.split('(').next()?));
+    // The outermost frame is least likely to be a helper that many crashes share. Its line may move.
+    let frame = crash.frames.last().filter(|frame| !message.contains(*frame));
+    let function =
+        frame.and_then(|frame| template(frame.rsplit_once('(').map_or(frame, |it| it.0)));
     pattern.extend(function.map(|function| format!(" at {function}")));
     Some(pattern + "$")
 }
