@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::exit_codes::FAIL;
+use crate::support::exit_codes::{FAIL, PASS};
 use crate::support::program::ends;
 use crate::support::toy::Toy;
 
@@ -21,15 +21,26 @@ fn prompt_reads_do_not_hide_writes_that_hang() {
         .ends(FAIL, &["gate serving", "n2 served 0 of", "(write)"]);
 }
 
-#[test]
-fn the_next_step_does_not_cure_a_stuck_node() {
+fn paused_and_then_killed() -> Toy {
     let kill = "{ kill: { node: n2, at: 500ms, for: 100ms } }";
     hangs_after_a_pause()
         .run("clients: 8")
         .run("duration: 120s")
         .run("stop: after-faults")
         .run(&format!("steps: [{{ faults: [{PAUSE}] }}, {{ faults: [{kill}] }}]"))
-        .ends(FAIL, &["gate serving", "n2 served 0 of"]);
+}
+
+#[test]
+fn the_next_step_does_not_cure_a_stuck_node() {
+    paused_and_then_killed().ends(FAIL, &["gate serving", "n2 served 0 of"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn the_steps_that_a_known_hang_prevents_are_listed() {
+    paused_and_then_killed()
+        .run("known: [{ symptoms: serving, issue: number-7 }]")
+        .ends(PASS, &["Not tested:", "some of its faults never began (kill)"]);
 }
 
 #[test]
@@ -47,6 +58,7 @@ fn three_unrelated_flaws_get_three_rows() {
     let rows = screen.split("CAUSES").last().unwrap();
     let words = [
         "(lost-write), in killed",
+        "before it: kill.",
         "killed --prove",
         "crashed, in stopped",
         "serving failed, in only",

@@ -201,7 +201,7 @@ bugs:
   - { symptoms: stale-read, tests: [late-responses], versions: ["3.0 to 3.4.41", "3.5.0 to 3.5.27", "3.6.0 to 3.6.8"], issue: "https://github.com/etcd-io/etcd/issues/20418" }
   - { symptoms: duplicate, log: applying snapshot, versions: ["3.4.23"], issue: "https://github.com/etcd-io/etcd/issues/15271" }
   # Only a snapshot file that is left over after a restart is logged with this ending.
-  - { symptoms: [divergence, aborted-read, stale-read], under: [power-failure], log: '.snap.db"}', versions: ["3.6.17"], issue: a power failure undoes a received snapshot }
+  - { symptoms: [divergence, aborted-read, stale-read], under: [power-failure], log: '.snap.db"}', versions: ["3.6.17", "3.6.18"], issue: a power failure undoes a received snapshot }
   - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', versions: ["3.4.3 to 3.7.5"], issue: "https://github.com/etcd-io/etcd/issues/12578" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, versions: ["3.4.3 to 3.7.5"], issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, versions: ["3.4.3 to 3.7.5"], issue: *torn-db }

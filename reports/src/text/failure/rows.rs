@@ -2,12 +2,15 @@
 //!
 //! ```text
 //! 1. lost write, in power-failure and torn-writes
+//!    Faults before it: power failure.
 //!    c3 added 17 to s; at the end c9 listed s, without 17.
 //!    Fixed? splitbrain replay runs/latest/power-failure --prove
 //! ```
 
+use std::collections::BTreeSet;
+
 use splitbrain_judge::findings::{Severity, causes};
-use splitbrain_record::{CheckName, Finding, RunRecord, SuiteRecord, Symptom};
+use splitbrain_record::{CheckName, FaultName, Finding, RunRecord, SuiteRecord, Symptom};
 
 use super::causes::{Group, groups};
 use crate::text::layout::document::Document;
@@ -41,6 +44,7 @@ fn row(doc: &mut Document, suite: &SuiteRecord, number: usize, group: &Group<'_>
     tests.dedup();
     doc.item(&format!("  {number}. "), &format!("{}, in {}", title(cause), words::row(&tests)));
 
+    doc.items(INDENT, faults_before(run, cause));
     doc.items(INDENT, proof(run, cause).iter().map(|line| table::shortened(line, PROOF_MAX)));
     doc.items(INDENT, cause.rests_on.as_deref().map(doubt));
 
@@ -55,6 +59,16 @@ fn title(cause: &Finding) -> String {
         Symptom::Check(CheckName::NoCrash) => "a node crashed".to_string(),
         gate => format!("{gate} failed"),
     }
+}
+
+/// Names the kinds of the test's own faults that had begun when a cause was proven.
+fn faults_before(run: &RunRecord, cause: &Finding) -> Option<String> {
+    let kinds = run.faults.iter().map(|fault| fault.kind);
+    let earlier = kinds.filter(|kind| cause.faults.contains(&FaultName::Kind(*kind)));
+    let nouns: BTreeSet<String> = earlier.map(|kind| kind.noun().to_string()).collect();
+
+    let is_after_faults = !cause.is_baseline && !nouns.is_empty();
+    is_after_faults.then(|| format!("Faults before it: {}.", words::row(&Vec::from_iter(nouns))))
 }
 
 /// Returns what we observed: an anomaly's first example, a crash's own words, or a gate's finding.

@@ -26,7 +26,8 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
 
     let unverified =
         suite.runs.iter().filter(|run| run.result == RunResult::Pass && is_unverified(run));
-    let untested: Vec<String> = unverified.map(|run| untested(run, suite)).collect();
+    let mut untested: Vec<String> = unverified.map(|run| untested(run, suite)).collect();
+    untested.extend(suite.runs.iter().filter_map(skipped_faults));
     if !untested.is_empty() {
         doc.item("", "Not tested:");
         doc.items("  - ", untested);
@@ -76,4 +77,16 @@ fn untested(run: &RunRecord, suite: &SuiteRecord) -> String {
     let what = if run.crash_images.is_some() { "some images from their" } else { "it from its" };
     let missing = missing_voucher(run, suite).map(|missing| format!(", and {missing}"));
     format!("{}: a known bug kept {what} final checks{}", run.name, missing.unwrap_or_default())
+}
+
+/// Names the faults that never began in a test that passed with a known bug.
+fn skipped_faults(run: &RunRecord) -> Option<String> {
+    let is_cut_short = run.result == RunResult::Pass && !run.known_bugs_seen().is_empty();
+    let skipped = run.faults.iter().filter(|fault| fault.began().is_none() && !fault.optional);
+    let kinds: BTreeSet<String> = skipped.map(|fault| fault.kind.to_string()).collect();
+
+    (is_cut_short && !is_unverified(run) && !kinds.is_empty()).then(|| {
+        let kinds = words::row(&Vec::from_iter(kinds));
+        format!("{}: a known bug appeared, and some of its faults never began ({kinds})", run.name)
+    })
 }
