@@ -5,6 +5,7 @@
 //! 20 to 30, unless both belong to the same process.
 
 use bumpalo::Bump;
+use chrono::{DateTime, NaiveDateTime, Timelike as _};
 use rustc_hash::FxHashSet;
 use splitbrain_history::HistoryError;
 
@@ -17,65 +18,73 @@ pub(crate) type Time = i128;
 
 const SCALE: Time = 1_000_000_000;
 
-/// Parses a number, or a timestamp such as `2026-01-31T12:00:00.25Z`. The default zone is UTC.
+/// The timestamps that we read, without their zones.
+const FORMATS: [&str; 6] = [
+    "%Y-%m-%dT%H:%M:%S%.f",
+    "%Y-%m-%d %H:%M:%S%.f",
+    "%Y-%m-%d_%H:%M:%S%.f",
+    "%Y/%m/%d %H:%M:%S%.f",
+    "%Y/%m/%d-%H:%M:%S%.f",
+    "%Y.%m.%d %H:%M:%S%.f",
+];
+
+/// How a time is written. Times in different forms can't be compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+enum Form {
+    #[strum(to_string = "a number")]
+    Number,
+    #[strum(to_string = "a timestamp without a zone")]
+    Local,
+    #[strum(to_string = "a timestamp with a zone")]
+    Zoned,
+}
+
+/// Parses a number, or a timestamp such as `2026-01-31T12:00:00.25Z`.
 pub(crate) fn time(form: Edn<'_>) -> Option<Time> {
+    read_time(form).ok().map(|(time, _)| time)
+}
+
+/// Like [`time`]. The error says what is wrong with the text, if it is more than no time at all.
+fn read_time(form: Edn<'_>) -> Result<(Time, Form), Option<&'static str>> {
     let text = match form {
-        Edn::Int(number) => return Some(Time::from(number) * SCALE),
+        Edn::Int(number) => return Ok((Time::from(number) * SCALE, Form::Number)),
         Edn::Symbol(text) | Edn::Text(text) => text,
-        _ => return None,
+        _ => return Err(None),
     };
 
     if let Ok(number) = text.parse::<i64>() {
-        return time(Edn::Int(number));
+        return read_time(Edn::Int(number));
     }
     match text.parse::<f64>() {
-        Ok(number) if number.is_finite() => Some(scaled(number)),
-        Ok(_) => None,
-        Err(_) => parse_timestamp(text),
+        Ok(number) if number.is_finite() => Ok(((number * SCALE as f64) as Time, Form::Number)),
+        Err(_) if text.contains(':') => parse_timestamp(text).map_err(Some),
+        _ => Err(None),
     }
 }
 
-fn scaled(number: f64) -> Time {
-    (number * SCALE as f64) as Time
-}
+/// Parses a date that begins with its year, a time, and perhaps a zone.
+fn parse_timestamp(text: &str) -> Result<(Time, Form), &'static str> {
+    // Java's loggers put a comma before the fraction.
+    let text = text.replacen(',', ".", 1);
+    let parse = |format| NaiveDateTime::parse_and_remainder(&text, format).ok();
+    let has_year = text.bytes().take_while(u8::is_ascii_digit).count() == 4;
+    let (local, zone) = FORMATS.into_iter().find_map(parse).filter(|_| has_year).ok_or(
+        "a timestamp needs a date that begins with its year, as in 2026-01-31T12:00:00.25Z",
+    )?;
 
-/// Parses a date and time, optionally followed by fractional seconds and a time zone.
-fn parse_timestamp(text: &str) -> Option<Time> {
-    let (date_time, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
-    let digits: String = date_time.chars().filter(char::is_ascii_digit).collect();
-    if digits.len() != 14 {
-        return None;
-    }
-    let local = seconds_of(digits.parse().ok()?);
+    // A name may follow the offset, as in Go's `+0100 CET` and Java's `+01:00[Europe/Paris]`.
+    let (offset, form) = match zone.split([' ', '[']).find(|word| !word.is_empty()) {
+        None => (0, Form::Local),
+        Some("Z" | "z" | "UTC" | "GMT" | "{UTC}" | "{GMT}") => (0, Form::Zoned),
+        Some(zone) => {
+            let parsed = DateTime::parse_from_str(&format!("0 {zone}"), "%s %#z");
+            let parsed = parsed.or(Err("a zone other than UTC needs its offset, as in +01:00"))?;
+            (parsed.offset().local_minus_utc(), Form::Zoned)
+        }
+    };
 
-    let zone = rest.trim_start_matches(|letter: char| matches!(letter, '.' | ',' | '0'..='9'));
-    let fraction = &rest[..rest.len() - zone.len()];
-    let seconds = Time::from(local - offset(zone)?);
-    Some(seconds * SCALE + scaled(fraction.replace(',', ".").parse().unwrap_or(0.0)))
-}
-
-/// Returns the UTC offset in seconds for a zone such as `+01`, `+0100` or `+01:00`, or 0 if there's
-/// no zone.
-fn offset(zone: &str) -> Option<i64> {
-    let zone = zone.split([' ', '[']).find(|word| !word.is_empty()).unwrap_or_default();
-    if !zone.starts_with(['+', '-']) {
-        return Some(0);
-    }
-    let number = i64::from(format!("{:0<5}", zone.replace(':', "")).parse::<i16>().ok()?);
-    Some(number / 100 * 3600 + number % 100 * 60)
-}
-
-/// Converts the Gregorian `YYYYMMDDhhmmss` to seconds since an arbitrary epoch.
-fn seconds_of(digits: i64) -> i64 {
-    let [month, day, hour, minute, second] = [8, 6, 4, 2, 0].map(|n| digits / 10i64.pow(n) % 100);
-    // Start each year in March, so that the leap day comes last.
-    let year = digits / 10i64.pow(10) - i64::from(month < 3);
-    let months_since_march = (month + 9) % 12;
-
-    let days_before_year = 365 * year + year / 4 - year / 100 + year / 400;
-    let days_before_month = (153 * months_since_march + 2) / 5;
-    let days = days_before_year + days_before_month + day;
-    ((days * 24 + hour) * 60 + minute) * 60 + second
+    let seconds = local.and_utc().timestamp() - i64::from(offset);
+    Ok((Time::from(seconds) * SCALE + Time::from(local.nanosecond()), form))
 }
 
 /// Buffers all events in a file for sorting.
@@ -84,6 +93,8 @@ pub(crate) struct Timeline<'a> {
     /// Whether each line is a whole operation.
     pub(crate) has_intervals: bool,
     events: Vec<TimedEvent<'a>>,
+    /// How the first time was written.
+    form: Option<Form>,
 }
 
 /// A buffered event.
@@ -106,7 +117,7 @@ impl<'a> Timeline<'a> {
         if !has_intervals && !by_time {
             return None;
         }
-        Some(Timeline { arena, has_intervals, events: Vec::new() })
+        Some(Timeline { arena, has_intervals, events: Vec::new(), form: None })
     }
 
     /// Buffers a line. Fails if it lacks a time that is needed to sort it.
@@ -117,11 +128,32 @@ impl<'a> Timeline<'a> {
     ) -> Result<(), HistoryError> {
         let event = Event { index: None, ..event.copied_to(self.arena) };
         if self.has_intervals {
+            // An operation without a response may have a placeholder for its end.
+            let end = event.end.filter(|_| event.kind.is_some_and(|kind| kind.is_named("ok")));
+            self.require_one_form(position, [event.start.or(event.time), end])?;
             return self.push_interval(position, event);
         }
 
+        self.require_one_form(position, [event.moment(), None])?;
         let at = expect_time(position, event.moment(), "time")?;
         self.events.push(TimedEvent { at, start: at, position, event });
+        Ok(())
+    }
+
+    fn require_one_form(
+        &mut self,
+        position: Position,
+        times: [Option<Edn<'_>>; 2],
+    ) -> Result<(), HistoryError> {
+        for (_, form) in times.into_iter().flatten().flat_map(read_time) {
+            let first = *self.form.get_or_insert(form);
+            if form != first {
+                let what = format!(
+                    "this time is {form}, but an earlier one is {first}, so we cannot order them"
+                );
+                return Err(position.malformed(what));
+            }
+        }
         Ok(())
     }
 
@@ -194,9 +226,10 @@ fn expect_time(
     form: Option<Edn<'_>>,
     field: &str,
 ) -> Result<Time, HistoryError> {
-    form.and_then(time).ok_or_else(|| {
+    form.map_or(Err(None), read_time).map(|(time, _)| time).map_err(|why| {
         let got = form.map_or("none".to_string(), |form| shortened(&form));
-        position.malformed(format!("expected a number or a timestamp as :{field}, got {got}"))
+        let why = why.map(|why| format!("; {why}")).unwrap_or_default();
+        position.malformed(format!("expected a number or a timestamp as :{field}, got {got}{why}"))
     })
 }
 
@@ -266,6 +299,35 @@ impl TimeOrderCheck {
         *own = Some(at).max(*own);
         if other > Some(at) {
             self.contradiction.get_or_insert(position.line);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timestamp_is_read_exactly_or_refused() {
+        let noon = time(Edn::Text("2027-01-09T12:00:00.25Z")).unwrap();
+        for same in [
+            "2027-01-09 12:00:00,250",
+            "2027/01/09 12:00:00.25 UTC",
+            "2027-01-09 13:00:00.25 +0100 CET m=+0.5",
+            "2027-01-09T13:00:00.25+01:00[Europe/Paris]",
+            "2027-01-09 08:30:00.25-03:30",
+            "2027-01-09 13:00:00.25+01",
+        ] {
+            assert_eq!(time(Edn::Text(same)), Some(noon), "{same}");
+        }
+
+        for (text, cause) in [
+            ("31.01.2027 23:59:55", "begins with its year"),
+            ("01/02/27 23:59:55", "begins with its year"),
+            ("10:00:01.123", "needs a date"),
+            ("2027-01-09 12:00:01 CET", "needs its offset"),
+        ] {
+            assert!(read_time(Edn::Text(text)).unwrap_err().unwrap().contains(cause), "{text}");
         }
     }
 }
