@@ -44,6 +44,7 @@ pub fn in_connection_string(url: &str) -> Option<&str> {
 
     let (scheme, rest) = url.split_once("://")?;
     let password = in_login(rest.as_bytes())
+        .or_else(|| in_redis_login(scheme.as_bytes(), rest.as_bytes()))
         .or_else(|| in_login_with_slash(scheme.as_bytes(), rest.as_bytes()))?;
     let end = rest.rfind('@')?;
     Some(&rest[password.start..end])
@@ -72,7 +73,9 @@ pub(crate) fn find(text: &[u8]) -> Vec<Range<usize>> {
         let start = colon + full.map_or(2, <[u8]>::len);
         let url = up_to_end_of_url(&text[start..]);
 
-        let login = in_login(url).or_else(|| full.and(in_login_with_slash(&text[..colon], url)));
+        let login = in_login(url)
+            .or_else(|| in_redis_login(&text[..colon], url))
+            .or_else(|| full.and(in_login_with_slash(&text[..colon], url)));
         for password in login.into_iter().chain(in_parameters(url)) {
             let password = start + password.start..start + password.end;
             let is_new = found.last().is_none_or(|last| last.end <= password.start);
@@ -114,6 +117,13 @@ fn in_login(url: &[u8]) -> Option<Range<usize>> {
     let end = memchr::memrchr(b'@', authority(url))?;
     let colon = memchr::memchr(b':', &url[..end])?;
     Some(colon + 1..end)
+}
+
+/// Finds the password in `redis://password@host`, as `redis-cli` reads it. `before` ends with the scheme.
+fn in_redis_login(before: &[u8], url: &[u8]) -> Option<Range<usize>> {
+    let schemes = ["redis", "rediss", "valkey", "valkeys"];
+    let is_redis = schemes.iter().any(|scheme| before.ends_with(scheme.as_bytes()));
+    memchr::memrchr(b'@', authority(url)).filter(|_| is_redis).map(|end| 0..end)
 }
 
 /// Finds the password in `user:pass/word@host`. Such a URL is invalid, but random passwords often
@@ -170,6 +180,7 @@ mod tests {
     #[test]
     fn a_password_is_masked_in_the_login_and_in_parameters() {
         for (text, expected) in [
+            ("redis://word@cache and ssh://me@host", "redis://***@cache and ssh://me@host"),
             ("at db://app:s@crét@host:1/a@b, r://:x@h", "at db://app:***@host:1/a@b, r://:***@h"),
             (
                 "'jdbc:db://h/?password=a&sslPassword=b'",

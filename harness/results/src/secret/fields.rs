@@ -1,5 +1,5 @@
 //! Finds the named fields in a request's text: `name=value` in a query, a form or a cookie, and
-//! `"name": "value"` in JSON.
+//! `"name": "value"` in JSON. Also finds the options in a command line.
 
 use std::ops::Range;
 
@@ -16,6 +16,24 @@ pub(super) fn find(text: &str) -> Vec<(&str, Range<usize>)> {
         }
     }
     fields
+}
+
+/// Returns the name of each option such as `--name value` or `--name=value`, and the position of its value.
+pub(super) fn options(text: &str) -> Vec<(&str, Range<usize>)> {
+    let option = |(at, _): (usize, &str)| {
+        let rest = text[at..].trim_start().strip_prefix('-')?.trim_start_matches('-');
+        let length = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c))?;
+        let (name, rest) = rest.split_at(length);
+
+        let rest = rest.strip_prefix('=').or(rest.strip_prefix(' ').map(str::trim_start))?;
+        let (rest, value) = match rest.strip_prefix(['"', '\'']) {
+            Some(quoted) => (quoted, quoted.split(&rest[..1]).next()?),
+            None => (rest, rest.split(|c: char| c.is_whitespace() || "\"';]".contains(c)).next()?),
+        };
+        let start = text.len() - rest.len();
+        (!value.starts_with('-')).then_some((name, start..start + value.len()))
+    };
+    text.match_indices(" -").filter_map(option).collect()
 }
 
 fn parameter(text: &str, equals: usize) -> Option<(&str, Range<usize>)> {

@@ -133,6 +133,8 @@ fn take_out_of(place: Place<'_>, text: &mut String) {
         take_out_of_fields(text, is_cookie);
     }
 
+    take_out_of_options(text);
+
     let in_setting = password_in_setting(place.key, text).filter(|_| place.is_named);
     let ranges = match in_setting {
         Some(password) => {
@@ -160,6 +162,24 @@ fn take_out_of_fields(text: &mut String, is_cookie: bool) {
         let is_password = names::holds_credential(name, value)
             || (is_cookie && names::is_distinctive_credential(value));
         if is_password && is_literal(value) {
+            text.replace_range(range, &placeholder(&variable_for(name, value)));
+        }
+    }
+}
+
+/// Replaces the passwords among a command line's options.
+fn take_out_of_options(text: &mut String) {
+    let original = text.clone();
+    let mut end = original.len();
+    for (name, range) in fields::options(&original).into_iter().rev() {
+        let value = &original[range.clone()];
+        // etcd's token only tells one cluster from another, and `--no-password` has no value.
+        let is_password = names::holds_credential(name, value)
+            && !name.ends_with("cluster-token")
+            && !name.starts_with("no-")
+            && !names::is_default(value);
+        if is_password && is_literal(value) && !is_code(value) && range.end <= end {
+            end = range.start;
             text.replace_range(range, &placeholder(&variable_for(name, value)));
         }
     }
@@ -265,6 +285,22 @@ mod tests {
         let text = saved.to_string();
         assert!(!text.contains("larkspur") && text.contains("token={token}"), "{text}");
         assert!(text.contains("theme=dark"), "{text}");
+
+        put_back(&mut saved).unwrap();
+        assert_eq!(saved, suite);
+    }
+
+    #[test]
+    fn passwords_are_taken_out_of_options() {
+        let run = "kv --password foxglove-61 --api-token=foxglove-62 -requirepass 'fox glove-63' \
+                   --initial-cluster-token blue --password-file words --token {login} --secret -v";
+        let suite = json!({ "target": { "run": run } });
+
+        let mut saved = suite.clone();
+        take_out(&mut saved);
+        let text = saved.to_string();
+        assert!(!text.contains("glove"), "{text}");
+        assert!(text.contains("blue --password-file words --token {login} --secret -v"), "{text}");
 
         put_back(&mut saved).unwrap();
         assert_eq!(saved, suite);
