@@ -71,6 +71,11 @@ pub(super) fn on_screen((suite, details): &Sample, columns: usize, style: &Style
     })
 }
 
+/// Returns a screen's lines apart from the entries for `known`, which must stay whole.
+pub(super) fn wrapped_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.starts_with("  - { symptoms"))
+}
+
 pub(super) fn without_color(text: &str) -> String {
     let mut parts = text.split("\x1b[");
     let first = parts.next().unwrap_or_default().to_string();
@@ -82,7 +87,7 @@ fn the_screens_of_a_pass_and_a_failure_match_their_samples() {
     let (green, red) = (samples::release_gate(), samples::lost_write_on_raft());
     let short = |name: &str, text: &str, columns: usize| {
         golden(name, text);
-        for line in text.lines() {
+        for line in wrapped_lines(text) {
             assert!(line.chars().count() <= columns, "{name}: too wide: {line}");
         }
     };
@@ -130,7 +135,7 @@ fn every_line_of_a_full_report_fits_the_screen() {
         sample.0.version = "0.1.0 (dev build, x86_64)".to_string();
         for columns in [60, 72, 80, 100] {
             let report = text::with_width(Some(columns), || render(&sample, &PLAIN));
-            let too_wide = report.lines().find(|line| line.chars().count() > columns);
+            let too_wide = wrapped_lines(&report).find(|line| line.chars().count() > columns);
             assert_eq!(too_wide, None, "at {columns} columns");
         }
     }

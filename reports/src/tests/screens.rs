@@ -14,7 +14,7 @@ fn snapshot(name: &str, verdict: &str, render: impl Fn(&Style) -> String) {
     // The suggested entry for `known` and its blank line may push the first lines off the screen.
     let suggestion = if plain.contains("known:") { 5 } else { 0 };
     assert!(plain.lines().count() < 24 + suggestion, "{plain}");
-    assert!(plain.lines().all(|line| line.chars().count() <= 80), "{plain}");
+    assert!(super::golden::wrapped_lines(&plain).all(|line| line.chars().count() <= 80), "{plain}");
     assert!(plain.lines().last().unwrap().starts_with(verdict), "{plain}");
     golden(&format!("screen-{name}-80.txt"), &plain);
 
@@ -30,6 +30,18 @@ fn a_pass_a_failure_and_an_undecided_run() {
     snapshot("undecided", "UNDECIDED", |style| {
         on_screen(&samples::partition_without_effect(), 80, style)
     });
+}
+
+#[test]
+fn an_entry_for_known_is_the_same_at_every_width() {
+    let sample = samples::lost_write_on_raft();
+    let entry = |columns| {
+        let screen = on_screen(&sample, columns, &Style::default());
+        screen.lines().find(|line| line.starts_with("  - {")).unwrap().to_string()
+    };
+
+    assert!(entry(200).ends_with('}'));
+    (40..200).for_each(|columns| assert_eq!(entry(columns), entry(200)));
 }
 
 #[test]

@@ -17,6 +17,9 @@ use super::CurrentSuite;
 const FIRST: [&str; 3] = ["name", "target", "workload"];
 const LAST: [&str; 2] = ["faults", "steps"];
 
+/// How much of the original's name fits into the new one.
+const STEM_MAX: usize = splitbrain_record::NAME_MAX - "-regression-99".len();
+
 impl CurrentSuite {
     /// Returns the YAML to add to the suite, or a whole suite if there is no file to add it to. The
     /// test leaves out the settings in `fixed`, which the fix has changed.
@@ -50,7 +53,9 @@ impl CurrentSuite {
         let yaml = lines.join("\n") + "\n";
         let file = Path::new(&self.source).canonicalize().ok();
         match file.as_deref().and_then(Path::parent).filter(|parent| parent.parent().is_some()) {
-            Some(directory) => yaml.replace(&format!("{}/", directory.display()), "./"),
+            Some(directory) => yaml
+                .replace(&format!("{}/", directory.display()), "./")
+                .replace(&json!(directory).to_string(), "\".\""),
             None => yaml,
         }
     }
@@ -71,7 +76,8 @@ impl CurrentSuite {
             test.checks = test.checks.into_iter().filter(is_own).collect();
         }
 
-        let base = format!("{}-regression", plan.name().replace('.', "-"));
+        let stem: String = plan.name().replace('.', "-").chars().take(STEM_MAX).collect();
+        let base = format!("{stem}-regression");
         let mut names =
             std::iter::once(base.clone()).chain((2..).map(|number| format!("{base}-{number}")));
         let name = names.find(|name| self.suite.tests.iter().all(|other| other.name != *name));

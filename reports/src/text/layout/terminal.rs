@@ -8,13 +8,25 @@ use super::theme::{self, Style};
 impl Document {
     /// Renders the final text, which ends with a newline.
     pub(crate) fn text(&self, style: &Style) -> String {
-        theme::finish(&self.lines(), style)
+        let finished = |block: &Block| match block {
+            Block::Code { language: "yaml", lines } => {
+                lines.iter().map(|line| exact(line)).collect()
+            }
+            _ => theme::finish(&lines(block), style),
+        };
+        self.blocks.iter().map(finished).collect()
     }
 
     /// Renders plain Unicode lines.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.blocks.iter().flat_map(lines).collect()
     }
+}
+
+/// Finishes a line of YAML, which the user will paste, so we neither wrap nor respell it. The escape keeps a
+/// CI runner from taking a quoted `##[` for a command, and means the same.
+fn exact(line: &str) -> String {
+    page::without_controls(line).replace("##[", r"#\u0023[") + "\n"
 }
 
 fn lines(block: &Block) -> Vec<String> {
