@@ -28,7 +28,8 @@ install() {
   if [ ! -x "$directory/bin/splitbrain" ]; then
     case $ACTION_REF in
       v[0-9]*) download_release "$directory" ;;
-      *) cargo install --locked --path "$GITHUB_ACTION_PATH/../../.." --root "$directory" ;;
+      # In the user's checkout, rustup would obey their rust-toolchain.toml.
+      *) (cd "$GITHUB_ACTION_PATH/../../.." && cargo install --locked --path . --root "$directory") ;;
     esac
     echo "$directory/bin" >>"$GITHUB_PATH"
   fi

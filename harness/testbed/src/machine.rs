@@ -110,10 +110,14 @@ fn forbidden(error: anyhow::Error) -> Diagnostic {
 }
 
 fn without_seccomp(error: nix::Error, version: &str) -> Diagnostic {
-    Diagnostic::new(
-        format!("cannot intercept system calls with seccomp: {}", error.desc()),
-        format!("use Linux {version} or later, outside any sandbox that intercepts system calls"),
-    )
+    // A process can have only one listener (seccomp(2)), and WSL's mirrored networking takes it.
+    let help = if error == nix::Error::EBUSY {
+        "leave the sandbox that already intercepts them; in WSL 2, set `networkingMode=nat` in `.wslconfig`"
+            .to_string()
+    } else {
+        format!("use Linux {version} or later, outside any sandbox that intercepts system calls")
+    };
+    Diagnostic::new(format!("cannot intercept system calls with seccomp: {}", error.desc()), help)
 }
 
 fn check_directory(path: &str) -> Result<(), Diagnostic> {
@@ -219,6 +223,12 @@ fn is_confined_by_container() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_listener_is_not_blamed_on_the_kernel() {
+        let help = without_seccomp(nix::Error::EBUSY, "5.8").help;
+        assert!(help.contains("WSL") && !help.contains("5.8"), "{help}");
+    }
 
     #[test]
     fn a_remedy_has_every_step_that_the_machine_needs() {

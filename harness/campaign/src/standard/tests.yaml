@@ -396,11 +396,15 @@ tests:
       lagging:
         - partition: { isolate: follower, scope: $peers, action: reject, when: $serving, until: { trigger: { event: fault-active, label: leader } } }
       mid-write: [{ node: source, at: 0.5E + 200ms, trigger: { event: file-write, node: follower, delay: 100ms }, at-most: 1E + 1s }]
+      timed: [{ node: follower, at: 0.5E + 300ms }]
       leader-dies: [{ kill: { node: leader, label: leader, at: 60ms, until: { other-leader: true }, at-most: 6E + 3s } }]
       until-restarted: [{ until: { trigger: { event: fault-active, label: last, delay: 800ms } } }]
     steps:
-      - { repeat: 3, faults: [$lagging, kill: { ...: $mid-write, for: 0.4E }, $leader-dies] }
-      - { repeat: 2, faults: [$lagging, power-failure: { ...: $mid-write, for: 10ms, down: 100ms }, $leader-dies] }
+      - { repeat: 3, needs: [file-calls], faults: [$lagging, kill: { ...: $mid-write, for: 0.4E }, $leader-dies] }
+      - { repeat: 2, needs: [file-calls], faults: [$lagging, power-failure: { ...: $mid-write, for: 10ms, down: 100ms }, $leader-dies] }
+      # Before Linux 5.19, and in containers, we can't hold a write.
+      - { repeat: 3, needs: [no-file-calls], faults: [$lagging, kill: { ...: $timed, for: 0.4E }, $leader-dies] }
+      - { repeat: 2, needs: [no-file-calls], faults: [$lagging, power-failure: { ...: $timed, for: 10ms, down: 100ms }, $leader-dies] }
       # The witness restarts again and again, while the requests that it has forwarded wait for the leader's disk.
       - faults:
           - partition: { isolate: follower, scope: $peers, action: $hold, when: $serving, ...: $until-restarted }

@@ -286,7 +286,8 @@ fn is_local_key(key: &str) -> bool {
 
 /// Returns whether a file name has a YAML extension.
 pub fn is_yaml(file: &Path) -> bool {
-    file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+    file.extension()
+        .is_some_and(|own| ["yaml", "yml"].iter().any(|it| own.eq_ignore_ascii_case(it)))
 }
 
 /// Reads and resolves the description in a file; `None` if there is no such file.

@@ -82,7 +82,7 @@ impl TargetSpec {
 
     /// Like [`TargetSpec::named`], but also accepts `NAME@VERSION`. A file name is never split.
     pub fn named_with_version(text: &str) -> TargetSpec {
-        if text.contains('/') || text.ends_with(".yaml") || text.ends_with(".yml") {
+        if text.contains('/') || super::like::is_yaml(text.as_ref()) {
             return TargetSpec::named(text);
         }
 
