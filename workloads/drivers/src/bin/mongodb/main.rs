@@ -158,6 +158,7 @@ impl CommandError {
     /// Converts an error from an administrative command, keeping the message for the user.
     fn explained(self) -> OpError {
         match self {
+            CommandError::NoMatch => self.outcome(),
             CommandError::Server { name, message, .. } => {
                 OpError::Failed(format!("{name}: {message}"))
             }
@@ -284,7 +285,8 @@ impl Connection {
 
     /// Deletes a key, and returns whether it existed.
     async fn remove(&mut self, key: &str, options: Document) -> Result<bool, CommandError> {
-        let mut command = doc! { "delete": PAIRS, "deletes": [{ "q": { "_id": key }, "limit": 1 }] };
+        let mut command =
+            doc! { "delete": PAIRS, "deletes": [{ "q": { "_id": key }, "limit": 1 }] };
         command.extend(options);
         Ok(number(self.command(DATABASE, command).await?.get("n")) == Some(1))
     }
