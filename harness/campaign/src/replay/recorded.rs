@@ -31,7 +31,7 @@ pub struct RecordedRun {
     pub plan: PlannedRun,
     /// Each fault's times and victims, from `events.jsonl`. Empty if that file is missing.
     pub faults: BTreeMap<FaultId, FaultTiming>,
-    /// The run's result, from its suite's summary or else from its files. `None` if it has neither.
+    /// The run's result from its suite's summary, falling back to its files. `None` if it has neither.
     pub record: Option<RunRecord>,
     /// The summary of the run's suite, without its runs.
     pub suite: Option<SuiteRecord>,

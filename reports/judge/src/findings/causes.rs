@@ -107,7 +107,7 @@ fn pattern(finding: &Finding) -> Option<String> {
     match &finding.message {
         Some(message) if finding.is_only_logged() => template(&format!("{LOGGED}{message}")),
         Some(message) => template(message),
-        // A crash that gave no reason has only its last line, or else its first exit status.
+        // Without a reason, we go by the crash's last line. If it logged nothing, we use its exit status.
         None if finding.symptom == CRASH => match finding.what.rsplit_once(LAST_LINE) {
             Some((_, line)) => template(line),
             None => template(finding.what.split(',').next()?.split(" after ").next()?),

@@ -53,7 +53,7 @@ pub(crate) fn anomalies(
     findings.into_iter().map(|finding| matched(finding, run)).collect()
 }
 
-/// Returns the error of a write in an anomaly's proof that we were told had no effect.
+/// If an anomaly's proof has a write that was classified as a definite failure, returns its error.
 fn definite_failure(anomaly: &Anomaly, history: &History) -> Option<String> {
     let proof = anomaly.operations.iter().filter_map(|id| history.operations.get(id.0 as usize));
     proof.filter(|write| !write.op.is_read()).find_map(|write| match &write.outcome {
