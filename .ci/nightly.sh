@@ -28,7 +28,7 @@ list_parts() {
   local file store
   seq --format long-tests-%g "$long_test_parts"
   printf '%s\n' "${!test_parts[@]}" "${!kubernetes_parts[@]}" | sort
-  printf '%s\n' release packages random-cases simulations other-workspaces replication-models examples test-runners connection-strings matrix
+  printf '%s\n' release arm64 packages random-cases simulations other-workspaces replication-models examples test-runners connection-strings matrix
 
   for file in workloads/stores/*/ci.txt; do
     store=$(basename "$(dirname "$file")")
@@ -125,6 +125,18 @@ run_kubernetes() { # tests...
 run_release() {
   compile build --release || return
   step 10m "release gate" target/release/splitbrain run --out "$out/release"
+}
+
+# Otherwise only a release would compile for Arm.
+run_arm64() {
+  local target=aarch64-unknown-linux-gnu
+  install_packages aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu /usr/aarch64-linux-gnu/lib/libc.so=libc6-dev-arm64-cross
+  if ! command -v aarch64-linux-gnu-gcc >/dev/null || ! attempt 5m "Rust for Arm" rustup target add "$target"; then
+    skip arm64 "it needs aarch64-linux-gnu-gcc, and Rust's target $target"
+    return
+  fi
+  step 25m "compilation for Arm" env CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
+    cargo build --locked --target "$target"
 }
 
 run_packages() {

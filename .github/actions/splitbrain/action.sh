@@ -31,8 +31,8 @@ install() {
       # In the user's checkout, rustup would obey their rust-toolchain.toml.
       *) (cd "$GITHUB_ACTION_PATH/../../.." && cargo install --locked --path . --root "$directory") ;;
     esac
-    echo "$directory/bin" >>"$GITHUB_PATH"
   fi
+  echo "$directory/bin" >>"$GITHUB_PATH"
 
   split "$STORES"
   [ ${#words[@]} = 0 ] || "$directory/bin/splitbrain" install "${words[@]}"

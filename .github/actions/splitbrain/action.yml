@@ -13,6 +13,20 @@ inputs:
 runs:
   using: composite
   steps:
+    # A branch may move, so only a pinned commit is cached.
+    - name: Find the version
+      id: version
+      shell: bash
+      run: '[[ ! $ACTION_REF =~ ^[0-9a-f]{40}$ ]] || echo "commit=$ACTION_REF" >>"$GITHUB_OUTPUT"'
+      env:
+        ACTION_REF: ${{ github.action_ref }}
+    - name: Restore Splitbrain
+      id: restore
+      if: steps.version.outputs.commit
+      uses: actions/cache/restore@v4
+      with:
+        path: ${{ runner.temp }}/splitbrain
+        key: splitbrain-${{ runner.arch }}-${{ steps.version.outputs.commit }}
     - name: Install Splitbrain
       shell: bash
       run: '"$GITHUB_ACTION_PATH/action.sh" install'
@@ -21,6 +35,13 @@ runs:
         ACTION_REPOSITORY: ${{ github.action_repository }}
         ACTION_REF: ${{ github.action_ref }}
         STORES: ${{ inputs.install }}
+    # A step of its own saves the program even if the suite then fails.
+    - name: Save Splitbrain
+      if: steps.version.outputs.commit && steps.restore.outputs.cache-hit != 'true'
+      uses: actions/cache/save@v4
+      with:
+        path: ${{ runner.temp }}/splitbrain
+        key: ${{ steps.restore.outputs.cache-primary-key }}
     - name: Allow user namespaces
       shell: bash
       run: '"$GITHUB_ACTION_PATH/action.sh" allow-namespaces'

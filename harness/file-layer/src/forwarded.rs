@@ -1,14 +1,13 @@
 //! Handles the system calls that the kernel doesn't pass on to a FUSE file system. The harness
-//! intercepts them, and forwards them to the FUSE server over a socket in its control directory.
+//! intercepts them, and forwards them to the FUSE server over a Unix socket.
 //!
 //! For example, if a store calls syncfs(2), the harness sends us `SyncAll`. We make all changes
 //! durable and respond with 0, and only then does the store's call return.
 
-use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::Shutdown;
-use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::{Path, PathBuf};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 
@@ -16,12 +15,9 @@ use nix::errno::Errno;
 use serde::{Deserialize, Serialize};
 use splitbrain_disk::nofollow::Dir;
 
-use crate::inodes::path_to;
 use crate::layer::{Layer, is_killed};
 use crate::recording::Change;
-
-/// The name of the Unix socket on which a node's layer listens.
-pub const SOCKET_FILE: &str = "layer.sock";
+use crate::rendezvous::{self, Rendezvous};
 
 /// A system call that one of the program's threads made.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -44,7 +40,7 @@ impl LayerCall {
     /// Sends the call to the layer, and blocks until it is executed. The outer error means that the
     /// layer's server is gone; the inner error is the call's own result.
     pub fn send(self, orders: &Path) -> io::Result<Result<(), Errno>> {
-        let mut server = UnixStream::connect(socket_in(&File::open(orders)?))?;
+        let mut server = rendezvous::connect(orders)?;
         server.write_all(&serde_json::to_vec(&self)?)?;
         server.shutdown(Shutdown::Write)?;
 
@@ -57,11 +53,11 @@ impl LayerCall {
 
 /// Starts serving forwarded calls. Each call gets its own thread, because a sync may be stalled.
 pub(crate) fn serve(orders: &Path, layer: Arc<Layer>) -> io::Result<()> {
-    let orders = Dir::open(orders)?;
-    fs::remove_file(socket_in(orders.as_file())).ok();
-    let listener = UnixListener::bind(socket_in(orders.as_file()))?;
+    let (listener, rendezvous) = Rendezvous::listen(Dir::open(orders)?)?;
+    let socket = rendezvous.unlink()?;
 
     thread::spawn(move || {
+        let _socket = socket;
         for harness in listener.incoming().map_while(Result::ok) {
             let layer = layer.clone();
             thread::spawn(move || answer(harness, &layer));
@@ -83,10 +79,4 @@ fn answer(mut harness: UnixStream, layer: &Layer) -> io::Result<()> {
         ),
     };
     write!(harness, "{}", result.err().map_or(0, |error| i32::from(layer.errno(error))))
-}
-
-/// Returns the socket's path. We go through `/proc/self/fd`, because the direct path could exceed
-/// the 108-byte limit (unix(7)).
-fn socket_in(orders: &File) -> PathBuf {
-    path_to(orders).join(SOCKET_FILE)
 }

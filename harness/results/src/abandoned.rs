@@ -1,7 +1,8 @@
 //! Cleans up after a harness that was killed.
 //!
 //! Such a harness leaves its [lock file](crate::in_use) behind, unlocked. The next sweep removes the
-//! nodes' data from the runs that were cut short, where it only wastes space. It keeps all other files.
+//! nodes' data from the runs that were cut short, where it only wastes space. Nobody has searched
+//! their configuration for secrets, so if a run had any, that goes too. All other files stay.
 //!
 //! We only remove things if [`is_ours`] holds, and we never follow links.
 
@@ -15,6 +16,9 @@ use super::claim::{RUNNING, is_ours};
 use super::directory::{has_nodes, remove_data};
 use super::edited;
 use super::nofollow::{Access, Dir};
+use super::origin::{Origin, origin};
+use super::tree::walk;
+use super::withheld::Withheld;
 
 /// How deep a run directory can be nested in a suite directory. A search puts its runs two levels
 /// down.
@@ -60,11 +64,27 @@ fn remove_data_of_runs(dir: &Dir, path: &Path, kept: &[PathBuf], depth: usize) -
 
         if has_nodes(&inner) {
             remove_data(&inner)?;
+            remove_unreviewed_configuration(&inner)?;
         } else if depth > 0 {
             remove_data_of_runs(&inner, &path, kept, depth - 1)?;
         }
     }
     Ok(())
+}
+
+/// Only the harness that was killed knew the secrets' values, so we can't overwrite them.
+fn remove_unreviewed_configuration(run: &Dir) -> io::Result<()> {
+    let plan = run.file("plan.yaml", Access::Read).and_then(io::read_to_string);
+    let had_secrets = plan.is_ok_and(|plan| plan.contains("{env."));
+    if !had_secrets || !Withheld::read(run).is_some_and(|withheld| withheld.is_unreviewed()) {
+        return Ok(());
+    }
+
+    // A recording and a service's directories have copies.
+    walk(run, &mut |_, path, _| match origin(path) {
+        Origin::Configuration | Origin::Data(_) => run.remove(path).map(|()| false),
+        Origin::Masked | Origin::Other => Ok(true),
+    })
 }
 
 #[cfg(test)]
@@ -76,6 +96,7 @@ mod tests {
 
     use super::*;
     use crate::claim::{CLAIM, claim};
+    use crate::directory::RunDirectory;
     use crate::in_use::{InUseGuard, writer};
 
     fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
@@ -138,6 +159,23 @@ mod tests {
         assert!(!data.exists());
         assert!(folder.join("leader-killed/history.jsonl").exists());
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new(), "once is enough");
+    }
+
+    #[test]
+    fn configuration_is_removed_only_if_it_may_hold_a_secret() {
+        for (plan, stays) in [("token: '{env.TOKEN}'", false), ("token: none", true)] {
+            let out = tempfile::tempdir().unwrap();
+            let (folder, data) = suite(out.path(), "killed");
+            let run = RunDirectory::at(&folder.join("leader-killed"));
+            run.withhold_unmasked_files(false).unwrap();
+            fs::write(run.path().join("plan.yaml"), plan).unwrap();
+            let files = ["kv.conf", "stdout.log"].map(|name| data.with_file_name(name));
+            files.iter().for_each(|file| fs::write(file, "").unwrap());
+            fs::write(folder.join(RUNNING), "").unwrap();
+
+            sweep(out.path()).unwrap();
+            assert_eq!(files.map(|file| file.exists()), [stays, true]);
+        }
     }
 
     #[test]

@@ -5,11 +5,10 @@
 //! [withheld](crate::withheld).
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, BufWriter, Read as _, Seek as _, Write as _};
+use std::io::{self, BufWriter, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{SeekFrom, seek};
 use tar::{Builder, Header};
 
 use super::claim::CLAIM;
@@ -20,6 +19,9 @@ use super::withheld::{Withheld, first_secret};
 
 /// The archive's top directory.
 const ROOT: &str = "runs";
+
+/// BusyBox can't unpack a sparse file, so we write holes as zeros, up to this many bytes in one file.
+const HOLES_MAX: u64 = 256 << 20;
 
 /// A file or directory that is not in the archive.
 #[derive(Debug, PartialEq, Eq)]
@@ -138,9 +140,7 @@ fn append(
         Contents::Directory => builder.append_data(&mut header, path, io::empty()),
         Contents::File(mut file) => {
             let length = metadata.len();
-            let has_holes = seek(&file, SeekFrom::Hole(0)).is_ok_and(|hole| hole < length);
-            file.rewind()?;
-            if has_holes {
+            if length.saturating_sub(metadata.blocks() * 512) > HOLES_MAX {
                 return builder.append_file(path, &mut file);
             }
             // The contents must have the header's length, even if a dying harness still writes to the file.
@@ -164,10 +164,12 @@ mod tests {
         let suite = SuiteDirectory::create(out.path(), "20261121-095148", "s").unwrap();
         let run = suite.run("killed");
         run.create(1).unwrap();
-        run.withhold_unmasked_files().unwrap();
+        run.withhold_unmasked_files(false).unwrap();
         fs::create_dir(run.path().join("nodes/n1/data")).unwrap();
         let log = File::create(run.path().join("nodes/n1/stdout.log")).unwrap();
         log.write_all_at(b"end", 8 << 20).unwrap();
+        let huge = File::create(run.path().join("nodes/n1/stderr.log")).unwrap();
+        huge.write_all_at(b"end", 2 * HOLES_MAX).unwrap();
         fs::write(out.path().join("script"), "psql db://app:hunter2@db").unwrap();
 
         let path = out.path().join("runs.tar");
@@ -175,7 +177,9 @@ mod tests {
 
         let left_out: Vec<_> = left_out.iter().map(|it| it.path.to_str().unwrap()).collect();
         assert_eq!(left_out, ["20261121-095148-s/killed/nodes/n1/data", "script"]);
-        assert!(path.metadata().unwrap().len() < 1 << 20);
+        let mut archive = tar::Archive::new(File::open(&path).unwrap());
+        let kinds = archive.entries().unwrap().map(|entry| entry.unwrap().header().entry_type());
+        assert_eq!(kinds.filter(tar::EntryType::is_gnu_sparse).count(), 1);
 
         let download = tempfile::tempdir().unwrap();
         tar::Archive::new(File::open(path).unwrap()).unpack(&download).unwrap();

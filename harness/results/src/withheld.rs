@@ -32,6 +32,9 @@ pub struct Withheld {
     version: u32,
     /// The withheld files and directories, each with the reason. `None` until the run is reviewed.
     paths: Option<BTreeMap<String, String>>,
+    /// Whether the logs await the review too, because clients log in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_logins: bool,
 }
 
 impl Withheld {
@@ -45,18 +48,27 @@ impl Withheld {
         Some(parsed.filter(|read: &Withheld| read.version == VERSION).unwrap_or_default())
     }
 
-    fn write(run: &Dir, paths: Option<BTreeMap<String, String>>) -> io::Result<()> {
-        run.write(FILE, &serde_json::to_vec_pretty(&Withheld { version: VERSION, paths })?)
+    fn write(&self, run: &Dir) -> io::Result<()> {
+        run.write(FILE, &serde_json::to_vec_pretty(self)?)
+    }
+
+    /// Returns whether the run ended before its files were searched.
+    pub(crate) fn is_unreviewed(&self) -> bool {
+        self.paths.is_none()
     }
 
     /// If the file at this path in the run directory is withheld, says why.
     pub(crate) fn reason(&self, path: &Path) -> Option<&str> {
-        if origin(path) == Origin::Masked {
+        if origin(path) == Origin::Masked && !(self.has_logins && is_log(path)) {
             return None;
         }
         let Some(paths) = &self.paths else { return Some(NOT_REVIEWED) };
         path.ancestors().find_map(|it| paths.get(&*it.to_string_lossy())).map(String::as_str)
     }
+}
+
+fn is_log(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "log")
 }
 
 const NOT_REVIEWED: &str = "the run ended before it was searched for secrets";
@@ -78,9 +90,10 @@ impl Missing {
 }
 
 impl RunDirectory {
-    /// Withholds every file that we don't mask, until [`RunDirectory::review_secrets`].
-    pub fn withhold_unmasked_files(&self) -> io::Result<()> {
-        Withheld::write(&self.open_dir()?, None)
+    /// Withholds every file that we don't mask, until [`RunDirectory::review_secrets`]. A store
+    /// may log a token before we know it, so with `has_logins`, that includes the logs.
+    pub fn withhold_unmasked_files(&self, has_logins: bool) -> io::Result<()> {
+        Withheld { version: VERSION, paths: None, has_logins }.write(&self.open_dir()?)
     }
 
     /// Searches the files that we couldn't mask, once all processes have exited. We overwrite a
@@ -90,12 +103,17 @@ impl RunDirectory {
     pub fn review_secrets(&self) -> io::Result<BTreeMap<String, String>> {
         let run = self.open_dir()?;
         let is_recorded = run.dir(RECORDING).is_ok();
+        let has_logins = Withheld::read(&run).is_some_and(|withheld| withheld.has_logins);
 
         let mut paths = BTreeMap::new();
         walk(&run, &mut |parent, path, metadata| {
             // A node recovers from a crash image with the configuration that it had.
             let starts_images = is_recorded || path.starts_with(IMAGE);
             let (unit, may_change) = match origin(path) {
+                Origin::Masked if has_logins && is_log(path) && metadata.is_file() => {
+                    let name = Path::new(path.file_name().expect("a log has a name"));
+                    return overwrite_secrets(parent, name, Scope::MaskedLog).map(|()| false);
+                }
                 Origin::Masked => return Ok(true),
                 Origin::Data(directory) => (directory, false),
                 Origin::Configuration => (path.to_path_buf(), !starts_images),
@@ -117,7 +135,8 @@ impl RunDirectory {
         if paths.is_empty() {
             run.remove(FILE)?;
         } else {
-            Withheld::write(&run, Some(paths.clone()))?;
+            Withheld { version: VERSION, paths: Some(paths.clone()), has_logins: false }
+                .write(&run)?;
         }
         Ok(paths)
     }
@@ -224,7 +243,7 @@ mod tests {
         }
 
         let run = RunDirectory::at(folder.path());
-        run.withhold_unmasked_files().unwrap();
+        run.withhold_unmasked_files(true).unwrap();
         (folder, run)
     }
 
@@ -246,6 +265,21 @@ mod tests {
         fs::remove_dir_all(folder.path().join("nodes/n1/data")).unwrap();
         let reason = "it holds the value of SHARD_KEY".to_string();
         assert_eq!(run.missing_files(), [Missing { path: "nodes/n1/data".into(), reason }]);
+    }
+
+    #[test]
+    fn a_log_is_withheld_until_its_login_tokens_are_overwritten() {
+        let log = Path::new("nodes/n1/stdout.log");
+        let (folder, run) = run_with(&[log.to_str().unwrap()]);
+        fs::write(folder.path().join(log), "issued sess-41c7d2").unwrap();
+        secret::remember_login("sess-41c7d2");
+        let withheld = || Withheld::read(&run.open_dir().unwrap());
+        assert_eq!(withheld().unwrap().reason(log), Some(NOT_REVIEWED));
+
+        run.review_secrets().unwrap();
+
+        assert_eq!(fs::read_to_string(folder.path().join(log)).unwrap(), "issued ***********");
+        assert!(withheld().is_none());
     }
 
     #[test]

@@ -191,7 +191,7 @@ impl Output {
         summary: &SuiteRecord,
         verbose: bool,
     ) -> anyhow::Result<()> {
-        let detail = |run: &_| results::detail_with_logs(directory, run);
+        let detail = results::detail_with_logs(directory);
         let render = if verbose { text::suite } else { text::brief };
         print(&render(summary, &detail, &style::stdout(self.style)));
 

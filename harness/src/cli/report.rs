@@ -68,7 +68,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         Format::Json => json::write_suite(&summary, &mut bytes),
         Format::Junit => junit::write_suite(&summary, &mut bytes),
         Format::Markdown => {
-            print_export(&markdown::suite(&summary, &|run| detail_with_logs(&directory, run)));
+            print_export(&markdown::suite(&summary, &detail_with_logs(&directory)));
             return Ok(ExitCode::Pass);
         }
         Format::Github => github::write_suite(&summary, &mut bytes),
@@ -121,7 +121,7 @@ fn text_report(
     verbose: bool,
     style_args: StyleArgs,
 ) -> String {
-    let load = |run: &_| detail_with_logs(directory, run);
+    let load = detail_with_logs(directory);
     let style = style::stdout(style_args);
 
     match in_use::writer(directory.path()) {

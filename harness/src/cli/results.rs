@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use splitbrain_campaign::findings::{read_detail, unusual_lines};
+use splitbrain_campaign::findings::{LogComparison, read_detail};
 use splitbrain_campaign::results;
 use splitbrain_judge as judge;
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, page};
@@ -74,8 +74,11 @@ pub(super) fn detail(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetai
     read_detail(&suite.run(&run.directory), run)
 }
 
-/// Like [`detail`], but also compares a failed run's logs with those of the passing runs.
-pub(super) fn detail_with_logs(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetail> {
-    let detail = detail(suite, run)?;
-    Some(RunDetail { unusual_lines: unusual_lines(suite, run), ..detail })
+/// Returns a function like [`detail`] that also compares a failed run's logs with the passing runs' logs.
+pub(super) fn detail_with_logs(suite: &SuiteDirectory) -> impl Fn(&RunRecord) -> Option<RunDetail> {
+    let comparison = LogComparison::new(suite);
+    move |run| {
+        let detail = detail(suite, run)?;
+        Some(RunDetail { unusual_lines: comparison.unusual_lines(run), ..detail })
+    }
 }

@@ -119,6 +119,7 @@ impl DirectRequest<'_> {
             return Err(Transient(format!("nothing is listening at {}", self.address)));
         };
 
+        tracing::debug!("{}: status {}, {}", self.address, answer.status, answer.excerpt());
         if self.is_success(&answer) { Ok(answer) } else { Err(self.error_for(&answer)) }
     }
 

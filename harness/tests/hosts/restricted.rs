@@ -1,12 +1,13 @@
 //! Tests that a restricted machine still tests what it can, and names the remedy for the rest.
 
-use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
-use crate::support::exit_codes::UNDECIDED;
+use crate::support::exit_codes::{ENVIRONMENT, PASS, UNDECIDED};
 use crate::support::program;
 use crate::support::toy::{run_in_shell, store_after};
+
+const IMITATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/programs/imitate.py");
 
 /// The store only starts again if the file that it wrote and synced with syncfs(2) has survived.
 const SYNCFS: &str = "[ -e started ] || (mkdir -p data; echo kept >data/meta; sync -f data/meta)
@@ -15,8 +16,6 @@ const SYNCFS: &str = "[ -e started ] || (mkdir -p data; echo kept >data/meta; sy
 /// Runs a power failure under the shell command `prefix`, and checks that it took place.
 fn assert_power_can_fail(prefix: &str) {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("old_kernel.py"), include_str!("../programs/old_kernel.py"))
-        .unwrap();
     let toy = store_after(SYNCFS)
         .run("sync-before-load: false")
         .run("faults: [{ power-failure: { node: n1, at: 700ms, for: 100ms } }]");
@@ -29,7 +28,62 @@ fn assert_power_can_fail(prefix: &str) {
 #[test]
 fn an_old_kernel_does_not_hide_syncfs() {
     needs!(Fuse);
-    assert_power_can_fail("python3 old_kernel.py");
+    assert_power_can_fail(&format!("python3 '{IMITATE}' linux-5.15"));
+}
+
+/// Runs Splitbrain as if on another machine, and checks its exit code and its screen.
+#[track_caller]
+fn ends_on(machine: &str, line: &str, code: i32, expected: &[&str]) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Command::new("python3");
+    command.args([IMITATE, machine, program::PATH]).args(line.split(' ')).current_dir(&directory);
+    program::assert_ends(&mut command, code, expected);
+}
+
+#[test]
+fn the_standard_tests_pass_on_linux_5_15() {
+    needs!(Fuse, Namespaces);
+    let line = "run store --standard --only kill --only sole-witness";
+    ends_on("linux-5.15", line, PASS, &["PASS kill", "PASS sole-witness"]);
+}
+
+#[test]
+fn default_docker_runs_what_it_can_and_names_the_options_for_the_rest() {
+    let line = "run store --standard --only partition --only power-failure";
+    ends_on(
+        "docker",
+        line,
+        UNDECIDED,
+        &["PASS partition", "--device /dev/fuse", "--waive machine"],
+    );
+}
+
+#[test]
+fn an_old_kernel_lists_the_crashes_of_child_processes_as_not_tested() {
+    let directory = tempfile::tempdir().unwrap();
+    // The loop reaps each `sleep` at once, so its status is never in /proc.
+    let toy = store_after("(while :; do sleep 3; done) &").run("duration: 6s");
+
+    let script = format!(r#"python3 '{IMITATE}' linux-5.15 "$0" run suite.yaml"#);
+    let expected = ["Not tested: - crashes of child processes"];
+    program::assert_ends(&mut run_in_shell(toy, &directory, &script), PASS, &expected);
+}
+
+#[test]
+fn the_advised_limit_on_open_files_is_enough() {
+    let directory = tempfile::tempdir().unwrap();
+    let test = "{ name: a, workload: set, duration: 2s, faults: [kill: { node: leader, at: 500ms, for: 300ms }] }";
+    let suite = format!("suite: s\ntarget: {{ store: {{ nodes: 5 }} }}\ntests: [{test}]");
+    std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+    let ends_with_limit = |limit: &str, code| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", r#"ulimit -n "$1" && exec "$0" run suite.yaml"#, program::PATH, limit]);
+        program::assert_ends(shell.current_dir(&directory), code, &[])
+    };
+
+    let refusal = ends_with_limit("100", ENVIRONMENT);
+    let (_, advice) = refusal.split_once("ulimit -Hn ").unwrap();
+    ends_with_limit(advice.split('`').next().unwrap(), PASS);
 }
 
 #[test]

@@ -235,14 +235,8 @@ impl<'a> Facts<'a> {
             _ if self.load.is_none() => return,
             WorkerExit::Failed(status) => status,
             WorkerExit::Unknown => "an unknown status",
-            WorkerExit::Hidden if self.setup.has_crash_strings => return,
-            WorkerExit::Hidden => {
-                self.doubtful_exit.get_or_insert(format!(
-                    "a worker of {node} exited, and this kernel hides whether it crashed; use Linux \
-                     6.15 or later, or add to `crash` what the store logs when a worker dies"
-                ));
-                return;
-            }
+            // Reports list these as not tested.
+            WorkerExit::Hidden => return,
         };
         self.doubtful_exit.get_or_insert(format!(
             "the server of {node} exited with {status} behind its supervisor; start it directly \

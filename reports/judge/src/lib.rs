@@ -46,6 +46,6 @@ pub use exit_code::ExitCode;
 pub use header::final_header;
 pub use overload::was_overloaded;
 pub use recheck::recheck;
-pub use remarks::quotes_the_store;
+pub use remarks::{HIDDEN_EXIT, quotes_the_store};
 pub use suite::{conclude, conclude_run, stands, superseded, worst};
 pub use workloads::with_workloads;

@@ -10,7 +10,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
 use splitbrain_record::{
-    CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, Provocation, units,
+    CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, Provocation, WorkerExit, units,
 };
 use splitbrain_record::{FaultEnding, Finding};
 
@@ -48,9 +48,21 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
         )
     }));
     remarks.extend(safe_stops(run));
+    remarks.extend(hidden_exit(run));
     remarks.extend(unfinished_test(run));
     remarks.extend(extension(run));
     remarks
+}
+
+/// The remark on a run in which we could not tell whether a child process crashed.
+pub const HIDDEN_EXIT: &str = "a node's child process exited, and Linux before 6.15 hides whether it \
+                               crashed; add to `crash` what the store logs when a child dies";
+
+fn hidden_exit(run: &Facts<'_>) -> Option<String> {
+    let mut events = run.events.iter().map(|record| &record.event);
+    let is_hidden =
+        events.any(|event| matches!(event, Event::WorkerExited { exit: WorkerExit::Hidden, .. }));
+    (is_hidden && !run.setup.has_crash_strings).then(|| HIDDEN_EXIT.to_string())
 }
 
 const AFTER_DISK_ERROR: &str = "after a disk error, and was restarted";
@@ -68,11 +80,14 @@ const PANIC_ADVICE: &str = "if such a line always means a bug, add a part of it 
 /// stop. Beside a failure, a thread that has died is often its cause.
 pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
     const QUOTED_MAX: usize = 8;
+    /// ECONNRESET and EPIPE, which our own clients and faults cause in any server.
+    const CLOSED_CONNECTION: [&str; 2] = ["Connection reset by peer", "Broken pipe"];
 
     let is_told = |line: &String| {
         let mut messages = run.crashes_found.iter().filter_map(|crash| crash.message.as_deref());
         messages.any(|message| template(message) == template(line))
             || (disk_error_in(line).is_some() && !safe_stops(run).is_empty())
+            || CLOSED_CONNECTION.iter().any(|error| line.contains(error))
     };
     let mut templates = BTreeSet::new();
     let panics = run.crashes.iter().filter_map(|crash| match &crash.sign {

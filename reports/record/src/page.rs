@@ -178,7 +178,8 @@ pub fn without_controls(text: &str) -> String {
     text.replace(is_control, " ")
 }
 
-fn is_control(glyph: char) -> bool {
+/// Returns whether a terminal would obey a character instead of showing it.
+pub fn is_control(glyph: char) -> bool {
     let reorders_text = matches!(glyph, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     reorders_text || (glyph.is_control() && !matches!(glyph, '\n' | '\t'))
 }

@@ -29,6 +29,7 @@ use splitbrain_history::History;
 use splitbrain_record::{EventRecord, Exchanges, RunRecord, UnusualLines};
 
 pub use failure::milestones::{Milestone, Subject, milestones, plan_sentence};
+pub use layout::terminal::yaml;
 pub use layout::theme::{Charset, Style};
 pub use screens::bug_report::{StoreSetup, finding_page};
 pub use screens::explore::{

@@ -39,8 +39,32 @@ enum Form {
     Zoned,
 }
 
+/// How a file's first time was written.
+#[derive(Default)]
+struct OneForm(Option<Form>);
+
+impl OneForm {
+    /// Fails if `time` is written in another form.
+    fn require(&mut self, position: Position, time: Option<Edn<'_>>) -> Result<(), HistoryError> {
+        match time.map(read_time) {
+            Some(Ok((_, form))) => self.admit(position, form),
+            _ => Ok(()),
+        }
+    }
+
+    fn admit(&mut self, position: Position, form: Form) -> Result<(), HistoryError> {
+        let first = *self.0.get_or_insert(form);
+        if form == first {
+            return Ok(());
+        }
+        let what =
+            format!("this time is {form}, but an earlier one is {first}, so we cannot order them");
+        Err(position.malformed(what))
+    }
+}
+
 /// Parses a number, or a timestamp such as `2026-01-31T12:00:00.25Z`.
-pub(crate) fn time(form: Edn<'_>) -> Option<Time> {
+fn time(form: Edn<'_>) -> Option<Time> {
     read_time(form).ok().map(|(time, _)| time)
 }
 
@@ -93,8 +117,7 @@ pub(crate) struct Timeline<'a> {
     /// Whether each line is a whole operation.
     pub(crate) has_intervals: bool,
     events: Vec<TimedEvent<'a>>,
-    /// How the first time was written.
-    form: Option<Form>,
+    form: OneForm,
 }
 
 /// A buffered event.
@@ -117,7 +140,7 @@ impl<'a> Timeline<'a> {
         if !has_intervals && !by_time {
             return None;
         }
-        Some(Timeline { arena, has_intervals, events: Vec::new(), form: None })
+        Some(Timeline { arena, has_intervals, events: Vec::new(), form: OneForm::default() })
     }
 
     /// Buffers a line. Fails if it lacks a time that is needed to sort it.
@@ -130,30 +153,14 @@ impl<'a> Timeline<'a> {
         if self.has_intervals {
             // An operation without a response may have a placeholder for its end.
             let end = event.end.filter(|_| event.kind.is_some_and(|kind| kind.is_named("ok")));
-            self.require_one_form(position, [event.start.or(event.time), end])?;
+            self.form.require(position, event.start.or(event.time))?;
+            self.form.require(position, end)?;
             return self.push_interval(position, event);
         }
 
-        self.require_one_form(position, [event.moment(), None])?;
+        self.form.require(position, event.moment())?;
         let at = expect_time(position, event.moment(), "time")?;
         self.events.push(TimedEvent { at, start: at, position, event });
-        Ok(())
-    }
-
-    fn require_one_form(
-        &mut self,
-        position: Position,
-        times: [Option<Edn<'_>>; 2],
-    ) -> Result<(), HistoryError> {
-        for (_, form) in times.into_iter().flatten().flat_map(read_time) {
-            let first = *self.form.get_or_insert(form);
-            if form != first {
-                let what = format!(
-                    "this time is {form}, but an earlier one is {first}, so we cannot order them"
-                );
-                return Err(position.malformed(what));
-            }
-        }
         Ok(())
     }
 
@@ -283,12 +290,24 @@ pub(crate) struct TimeOrderCheck {
     last_completion: Option<Time>,
     /// The line number of that first contradicting event, if any.
     pub(crate) contradiction: Option<u64>,
+    form: OneForm,
+    /// The error for the first time that we could not compare with the others.
+    pub(crate) unreadable: Option<HistoryError>,
 }
 
 impl TimeOrderCheck {
-    pub(crate) fn take(&mut self, position: Position, is_invocation: bool, at: Option<Time>) {
-        let Some(at) = at else {
-            return;
+    pub(crate) fn take(&mut self, position: Position, is_invocation: bool, time: Option<Edn<'_>>) {
+        let at = match time.map(read_time) {
+            None | Some(Err(None)) => return,
+            Some(Ok((at, form))) => self.form.admit(position, form).map(|()| at),
+            Some(Err(Some(_))) => expect_time(position, time, "time"),
+        };
+        let at = match at {
+            Ok(at) => at,
+            Err(error) => {
+                self.unreadable.get_or_insert(error);
+                return;
+            }
         };
 
         let (own, other) = if is_invocation {

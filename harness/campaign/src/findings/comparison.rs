@@ -3,7 +3,8 @@
 //! We rule out every line that a passing run of the same target also has, and every line that the run
 //! itself logged before its first fault. If no run passed, only the second rule applies.
 
-use std::collections::{HashMap, HashSet};
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io;
 
 use splitbrain_history::Micros;
@@ -26,33 +27,68 @@ const COMPARED_MAX: usize = 32 << 20;
 
 type Candidates = HashMap<LinePattern, UnusualLine>;
 
-/// Returns the lines that only `run` has: errors first, and then the earliest. Returns `None` if it
-/// did not fail, has no logs, or there is nothing to compare it with.
-pub fn unusual_lines(suite: &SuiteDirectory, run: &RunRecord) -> Option<UnusualLines> {
-    if run.result != RunResult::Fail {
-        return None;
+/// Compares one suite's failed runs with its passing runs, whose logs it reads only once.
+pub struct LogComparison<'s> {
+    suite: &'s SuiteDirectory,
+    runs: OnceCell<Vec<RunRecord>>,
+    /// By the target's name.
+    usual: RefCell<HashMap<String, UsualLines>>,
+}
+
+/// The lines in one target's passing runs.
+#[derive(Default)]
+struct UsualLines {
+    patterns: HashSet<LinePattern>,
+    runs: u64,
+}
+
+impl LogComparison<'_> {
+    /// Reads nothing until a run has failed.
+    pub fn new(suite: &SuiteDirectory) -> LogComparison<'_> {
+        LogComparison { suite, runs: OnceCell::new(), usual: RefCell::default() }
     }
 
-    // If the failure needed no fault, the run had no healthy beginning.
-    let failures = || run.workloads().flat_map(RunRecord::failures);
-    let first_fault = run.faults.iter().filter_map(|fault| fault.requested).min();
-    let healthy_until = first_fault.filter(|_| failures().all(|finding| !finding.is_baseline));
-    let mut lines = new_lines(&suite.run(&run.directory), run, healthy_until).ok()?;
+    /// Returns the lines that only `run` has: errors first, and then the earliest. Returns `None` if it
+    /// did not fail, has no logs, or there is nothing to compare it with.
+    pub fn unusual_lines(&self, run: &RunRecord) -> Option<UnusualLines> {
+        if run.result != RunResult::Fail {
+            return None;
+        }
 
-    // A fatal line is quoted with its crash.
-    for message in failures().filter_map(|finding| finding.message.as_deref()) {
-        lines.retain(|own, line| *own != pattern(message) && !message.contains(&line.text));
+        // If the failure needed no fault, the run had no healthy beginning.
+        let failures = || run.workloads().flat_map(RunRecord::failures);
+        let first_fault = run.faults.iter().filter_map(|fault| fault.requested).min();
+        let healthy_until = first_fault.filter(|_| failures().all(|finding| !finding.is_baseline));
+        let mut lines = new_lines(&self.suite.run(&run.directory), run, healthy_until).ok()?;
+
+        // A fatal line is quoted with its crash.
+        for message in failures().filter_map(|finding| finding.message.as_deref()) {
+            lines.retain(|own, line| *own != pattern(message) && !message.contains(&line.text));
+        }
+
+        let passing_runs = self.rule_out_usual(&mut lines, &run.target.name);
+        if passing_runs == 0 && healthy_until.is_none() {
+            return None;
+        }
+
+        let mut lines: Vec<UnusualLine> = lines.into_values().collect();
+        lines.sort_by_cached_key(|line| (!is_error(&line.text), line.at, line.text.clone()));
+        lines.truncate(LINES_QUOTED);
+        Some(UnusualLines { passing_runs, lines })
     }
 
-    let passing_runs = rule_out_usual(&mut lines, suite, run);
-    if passing_runs == 0 && healthy_until.is_none() {
-        return None;
-    }
+    /// Removes the lines that passing runs have too, and returns how many runs we compared with.
+    fn rule_out_usual(&self, lines: &mut Candidates, target: &str) -> u64 {
+        let read_runs =
+            || self.suite.read_summary().map(|summary| summary.runs).unwrap_or_default();
+        let mut all = self.usual.borrow_mut();
+        let usual = all
+            .entry(target.to_string())
+            .or_insert_with(|| usual_lines(self.suite, self.runs.get_or_init(read_runs), target));
 
-    let mut lines: Vec<UnusualLine> = lines.into_values().collect();
-    lines.sort_by_cached_key(|line| (!is_error(&line.text), line.at, line.text.clone()));
-    lines.truncate(LINES_QUOTED);
-    Some(UnusualLines { passing_runs, lines })
+        lines.retain(|pattern, _| !usual.patterns.contains(pattern));
+        usual.runs
+    }
 }
 
 /// Returns a run's lines, except for those that it had already logged before `healthy_until`.
@@ -86,34 +122,34 @@ fn new_lines(
     Ok(lines)
 }
 
-/// Removes the lines that passing runs have too, and returns how many runs we compared with.
-fn rule_out_usual(lines: &mut Candidates, suite: &SuiteDirectory, failed: &RunRecord) -> u64 {
+/// Reads the logs of a target's passing runs.
+fn usual_lines(suite: &SuiteDirectory, runs: &[RunRecord], target: &str) -> UsualLines {
     // A canary or a known bug passes, although the store went wrong.
-    let mut passed = suite.read_summary().map(|summary| summary.runs).unwrap_or_default();
-    passed.retain(|run| {
+    let own = runs.iter().filter(|run| run.target.name == target);
+    let (mut passed, others): (Vec<_>, Vec<_>) = own.partition(|run| {
         run.result == RunResult::Pass
             && run.purpose != Purpose::Canary
-            && run.target.name == failed.target.name
             && run.workloads().all(|workload| workload.findings.is_empty())
     });
 
-    // Runs with the same kinds of fault rule out the most.
-    let is_shared = |kind| failed.faults.iter().any(|fault| fault.kind == kind);
-    passed.sort_by_key(|run| !run.faults.iter().any(|fault| is_shared(fault.kind)));
+    // Runs with the same kinds of fault as the failed runs rule out the most.
+    let failed = others.iter().filter(|run| run.result == RunResult::Fail);
+    let kinds: BTreeSet<_> = failed.flat_map(|run| &run.faults).map(|fault| fault.kind).collect();
+    passed.sort_by_key(|run| !run.faults.iter().any(|fault| kinds.contains(&fault.kind)));
 
-    let mut compared = 0;
+    let mut usual = UsualLines::default();
     let mut bytes = 0;
-    for run in &passed {
+    for run in passed {
         let read = for_each_message(&suite.run(&run.directory), run, |_, _, text| {
             bytes += text.len();
-            lines.remove(&pattern(text));
+            usual.patterns.insert(pattern(text));
         });
-        compared += u64::from(read.is_ok());
+        usual.runs += u64::from(read.is_ok());
         if bytes >= COMPARED_MAX {
             break;
         }
     }
-    compared
+    usual
 }
 
 /// Removes a leading date and time, since reports give the time in the run.

@@ -23,7 +23,7 @@ use splitbrain_results::directory::{self, RunDirectory, SuiteDirectory};
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::exchanges::read_proofs;
 
-pub use self::comparison::unusual_lines;
+pub use self::comparison::LogComparison;
 pub(crate) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 

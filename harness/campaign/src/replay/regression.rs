@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_record::Expect;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Defaults, Run};
-use splitbrain_targets::KnownTargets;
+use splitbrain_targets::{KnownTargets, template};
 
 use super::CurrentSuite;
 
@@ -53,7 +53,7 @@ impl CurrentSuite {
         let yaml = lines.join("\n") + "\n";
         let file = Path::new(&self.source).canonicalize().ok();
         match file.as_deref().and_then(Path::parent).filter(|parent| parent.parent().is_some()) {
-            Some(directory) => yaml
+            Some(directory) => template::with_relative_paths(&yaml, directory)
                 .replace(&format!("{}/", directory.display()), "./")
                 .replace(&json!(directory).to_string(), "\".\""),
             None => yaml,
@@ -167,13 +167,16 @@ fn is_plain(text: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_alphanumeric())
         && text.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it))
         && text.parse::<f64>().is_err()
-        && !text.starts_with("0x")
+        && !["0x", "0o"].iter().any(|prefix| text.starts_with(prefix))
         && !["true", "false", "null"].contains(&text.to_lowercase().as_str())
 }
 
 #[cfg(test)]
 mod tests {
+    use rand::prelude::*;
     use splitbrain_history::seed::Seed;
+    use splitbrain_record::KnownBug;
+    use splitbrain_reports::text::{self, Style};
     use splitbrain_runner::suite::{plan, testing};
 
     use super::*;
@@ -209,6 +212,57 @@ tests:
             assert_eq!(after.has_standard_tests(), before.suite.has_standard_tests());
             let pasted = plan::expand(&after, &kinds, Seed(1), None).unwrap().pop().unwrap();
             assert_eq!(PlannedRun { id: recorded.id.clone(), ..pasted }, recorded);
+        }
+    }
+
+    /// Returns text with the pieces that wrapping, a terminal or a CI runner's rules could change.
+    fn awkward_text(random: &mut impl Rng) -> String {
+        const PIECES: [&str; 16] = [
+            " ",
+            "  ",
+            "##[",
+            "::",
+            "\"",
+            "'",
+            "\\",
+            ": ",
+            " #",
+            "é",
+            "日本語",
+            "\u{202e}",
+            "\u{85}",
+            "\t",
+            "- ",
+            "com.example.IncrementalSnapshotTransferWithChecksumsPlugin",
+        ];
+        let pieces = (0..random.random_range(1..20)).map(|_| *PIECES.choose(random).unwrap());
+        format!("a{}z", pieces.collect::<String>())
+    }
+
+    #[test]
+    fn a_printed_test_and_its_known_bug_mean_the_same_at_every_width() {
+        let kinds = testing::kinds();
+        let mut random = Seed(140).stream("yaml");
+
+        for width in 40..=200 {
+            let [value, message] = [(); 2].map(|()| awkward_text(&mut random));
+            let target = json!({ "run": "kv", "driver": "d", "env": { "A": value } });
+            let test = json!({ "name": "a", "workload": "unique-ids", "target": target });
+            let mut written = json!({ "suite": "s", "tests": [test] });
+            written["tests"][0]["target"]["can"] = json!(["increment"]);
+            let plan = from_yaml("plan.yaml", &written.to_string(), &kinds).unwrap();
+            let bug = json!({ "symptoms": ["no-crash"], "log": message, "issue": message });
+            let bug: KnownBug = splitbrain_config::from_json(&bug).unwrap();
+
+            let suite = "suite: s\ntarget: store\ntests:\n  - { name: b, workload: set }\n";
+            let test = current(suite, &[]).regression_test(&plan, &[], &kinds);
+            let yaml = format!("{test}known:\n  - {bug}\n");
+            let printed = text::with_width(Some(width), || text::yaml(&yaml, &Style::default()));
+
+            let mut pasted = current(&format!("{suite}{printed}"), &[]).suite;
+            assert_eq!(pasted.known, [bug], "{printed}");
+            let own = pasted.tests.pop().unwrap().target.unwrap().own.unwrap();
+            assert_eq!(own.launch.env["A"], value, "{printed}");
         }
     }
 

@@ -14,6 +14,7 @@
 mod fields;
 pub(crate) mod file;
 pub mod literal;
+mod logins;
 mod names;
 mod spelling;
 mod stream;
@@ -27,6 +28,7 @@ use parking_lot::RwLock;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
+pub use self::logins::remember_login;
 pub use self::stream::Masker;
 use super::url_password;
 
@@ -138,6 +140,8 @@ pub(crate) enum Scope {
     Record,
     /// A store's data: only the secrets that we know.
     Data,
+    /// A log that was masked as it was written: only the login tokens, which came too late for that.
+    MaskedLog,
 }
 
 /// A set of secrets. It can be sent to a process that writes logs for us.
@@ -197,7 +201,11 @@ impl Secrets {
 
     fn in_scope(&self, scope: Scope) -> impl Iterator<Item = (&String, &Secret)> {
         let all = self.spellings.iter();
-        all.filter(move |(_, secret)| secret.is_distinctive || scope != Scope::Record)
+        all.filter(move |(_, secret)| match scope {
+            Scope::Output | Scope::Data => true,
+            Scope::Record => secret.is_distinctive,
+            Scope::MaskedLog => false,
+        })
     }
 
     /// Returns the secrets in `text`, in order and without overlaps.
@@ -207,7 +215,11 @@ impl Secrets {
             let ranges = spelling::find(text, spelling).into_iter();
             found.extend(ranges.map(|range| Found { range, variable: Some(&secret.variable) }));
         }
-        if scope != Scope::Data {
+        if matches!(scope, Scope::Output | Scope::MaskedLog) {
+            let ranges = logins::find(text).into_iter();
+            found.extend(ranges.map(|range| Found { range, variable: Some(logins::LABEL) }));
+        }
+        if matches!(scope, Scope::Output | Scope::Record) {
             let ranges = url_password::find(text).into_iter();
             found.extend(ranges.map(|range| Found { range, variable: None }));
         }
@@ -246,6 +258,7 @@ fn replaced(text: &[u8], mut copied: usize, found: &[Found<'_>]) -> Vec<u8> {
     for Found { range, variable } in found {
         output.extend_from_slice(&text[copied..range.start.max(copied)]);
         match variable {
+            Some(logins::LABEL) => output.extend_from_slice(logins::LABEL.as_bytes()),
             Some(name) => output.extend_from_slice(format!("{{env.{name}}}").as_bytes()),
             None => output.extend_from_slice(b"***"),
         }
@@ -292,6 +305,16 @@ mod tests {
         {
             assert_eq!(masked(escaped), "{env.TWICE}", "{escaped}");
         }
+    }
+
+    #[test]
+    fn login_tokens_that_begin_or_end_alike_are_all_masked() {
+        ["eyJhbGci.one.Xq7sig41", "eyJhbGci.two.Xq7sig41", "ok"]
+            .into_iter()
+            .for_each(remember_login);
+
+        let text = "ok eyJhbGci.one.Xq7sig41,eyJhbGci.two.Xq7sig41 Xq7sig41";
+        assert_eq!(masked(text), "ok {login},{login} Xq7sig41");
     }
 
     #[test]

@@ -196,13 +196,15 @@ fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
     const PER_PROXY: u64 = 5;
     /// A listener and a few sockets for each directed pair of nodes.
     const PER_PAIR: u64 = 8;
+    /// A node's ports, namespaces, processes and probes, and its entries in /proc.
+    const PER_NODE: u64 = 64;
     /// Files, plus sockets that are briefly open while we identify a peer.
     const PER_RUN: u64 = 128;
 
     let nodes = u64::from(target.nodes() + target.spares());
     let reaches_all = target.description().client.redirect.is_some();
     let proxies = u64::from(run.clients) * if reaches_all { nodes } else { 1 };
-    PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
+    PER_RUN + nodes * PER_NODE + proxies * PER_PROXY + nodes * nodes * PER_PAIR
 }
 
 /// Describes a target for the report. `hashes` caches the programs that we've already hashed.

@@ -56,7 +56,10 @@ impl Job {
         }
         // No subdirectories for nodes yet: the run creates them when it starts.
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
-        directory.withhold_unmasked_files().with_context(|| format!("cannot write to {path}"))?;
+        let has_logins = target.description().client.login.is_some();
+        directory
+            .withhold_unmasked_files(has_logins)
+            .with_context(|| format!("cannot write to {path}"))?;
         directory.write_plan(&plan.to_suite(&plan.name()), &header)?;
 
         let setup = RunSetup { by_hand: prompt.is_some(), ..setup(&plan, &target, target_record) };

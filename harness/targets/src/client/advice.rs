@@ -8,6 +8,9 @@ pub(super) const UNTRUSTED_CERTIFICATE: &str = "untrusted-certificate";
 /// The reason code for any other error in a TLS handshake.
 pub(super) const TLS_HANDSHAKE: &str = "tls-handshake";
 
+/// The reason code for a compare-and-set that was refused after we sent a weak ETag.
+pub(super) const WEAK_ETAG: &str = "weak-etag";
+
 /// Returns the next step for a user whose HTTP request always has this outcome, if we know one.
 pub fn for_outcome(outcome: &Outcome) -> Option<String> {
     let (Outcome::Fail(reason) | Outcome::Info(reason)) = outcome else { return None };
@@ -16,6 +19,11 @@ pub fn for_outcome(outcome: &Outcome) -> Option<String> {
         TLS_HANDSHAKE => Some(format!(
             "{reason}; check that the server speaks TLS 1.2 or 1.3, with an RSA, P-256, P-384 or Ed25519 key"
         )),
+        WEAK_ETAG => Some(
+            "the store's ETag begins with `W/`, and such a weak tag never satisfies `If-Match`; point \
+             `version` at a strong tag or a revision"
+                .to_string(),
+        ),
         "not-logged-in" => Some(
             "that response is to `login`, so correct that request; if it is a success, such as a \
              redirect that sets a cookie, describe it there with `ok`"

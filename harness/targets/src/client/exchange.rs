@@ -6,7 +6,6 @@ use std::io;
 use reqwest::header::{CONNECTION, TRANSFER_ENCODING};
 use reqwest::{RequestBuilder, Version};
 use splitbrain_history::operation::{Outcome, Reason};
-use splitbrain_results::secret;
 
 use super::advice::{TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
 use super::answer::malformed;
@@ -31,7 +30,7 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
         .get(CONNECTION)
         .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"));
     let is_kept_alive = response.version() == Version::HTTP_11 && !closes;
-    let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
+    let url = Some(response.url().clone());
 
     let mut body = Body::new(&headers);
     let broken = |error: reqwest::Error| {
@@ -54,11 +53,7 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
         });
     }
 
-    let answer = Response::new(status, body.into_text());
-    if let Some(url) = url {
-        tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
-    }
-    Ok(Response { is_close_delimited, headers, ..answer })
+    Ok(Response { is_close_delimited, headers, url, ..Response::new(status, body.into_text()) })
 }
 
 /// Returns the outcome for a request that we could not build.

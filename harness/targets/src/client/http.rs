@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use reqwest::header::SET_COOKIE;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{
     Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value, queue,
@@ -20,6 +21,7 @@ use splitbrain_history::operation::{
 use splitbrain_record::{Exchange, Leaders};
 use splitbrain_results::secret;
 
+use super::advice::WEAK_ETAG;
 use super::answer::Answer;
 use super::conflicts::CONFLICT;
 use super::connections::{Connections, is_for_node};
@@ -247,9 +249,6 @@ impl HttpClient {
     async fn log_in(&mut self, login: &Request, op: &Op, until: Instant) -> Result<(), Outcome> {
         let not_logged_in = || Outcome::Fail(Reason::new("not-logged-in"));
         let response = self.ask(login, op, &Json::Null, until).await;
-        // That exchange holds the password and the token.
-        self.last.transcript = Transcript::default();
-
         let response = response.map_err(|outcome| match outcome {
             Outcome::Fail(_) => outcome,
             _ => not_logged_in(),
@@ -259,11 +258,27 @@ impl HttpClient {
         }
 
         self.last.response = None;
-        self.login = match &login.value {
-            Some(at) => Some(response.lookup(at).ok_or_else(not_logged_in)?),
-            None => Some(response.find("")),
+        let token = match &login.value {
+            Some(at) => response.lookup(at).ok_or_else(not_logged_in)?,
+            None => response.find(""),
         };
+        self.mask_login(&token, &response);
+        self.login = Some(token);
         Ok(())
+    }
+
+    /// Keeps a login's token and cookies out of everything that we write.
+    fn mask_login(&self, token: &Json, response: &Response) {
+        // Otherwise it is only a response such as `accepted`.
+        if self.description.client.sends_login() {
+            secret::remember_login(&template::plain(token));
+            secret::remember_login(&template::url("{login}", &|_| Some(token.clone()), ""));
+        }
+
+        let cookies = response.headers.get_all(SET_COOKIE).into_iter();
+        for cookie in cookies.filter_map(|cookie| cookie.to_str().ok()?.split(';').next()) {
+            secret::remember_login(cookie.split_once('=').unwrap_or_default().1);
+        }
     }
 
     /// Executes a compare-and-set on a store that compares versions instead of values. We must first
@@ -288,11 +303,9 @@ impl HttpClient {
             // A version may change although the value does not (RFC 9110, section 8.8.1).
             let (answer, _) = self.fetch(request, op, &current.version, until).await?;
             let is_refused = answer.done == Some(false.into());
-            return if is_refused {
-                Err(Outcome::Fail(Reason::new("conflict")))
-            } else {
-                Ok(answer)
-            };
+            let is_weak = current.version.as_str().is_some_and(|tag| tag.starts_with("W/"));
+            let reason = if is_weak { WEAK_ETAG } else { "conflict" };
+            return if is_refused { Err(Outcome::Fail(Reason::new(reason))) } else { Ok(answer) };
         }
 
         let mismatch = Answer {
@@ -429,9 +442,11 @@ impl HttpClient {
 
         let received = response.as_ref().ok();
         self.last.response = received.map(|it| (it.status, transcript::abridged(&it.text)));
-        self.last.transcript.add(sent, received.map(transcript::response_text));
-        if let Some(token) = &self.login {
-            self.last.transcript.hide_login(&template::plain(token));
+        // A login's exchange holds the password, and a token that we can't mask yet.
+        if self.description.client.login.as_ref() != Some(request) {
+            let received = received.map(transcript::response_text);
+            tracing::debug!("{address}: {sent}: {}", received.as_deref().unwrap_or("no response"));
+            self.last.transcript.add(sent, received);
         }
         response
     }

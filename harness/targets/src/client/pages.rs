@@ -29,16 +29,20 @@ pub(super) enum Page {
     First,
     /// The value of `{cursor}`.
     Cursor(Json),
-    /// A URL, which may be relative to the previous page.
+    /// A URL.
     Link(String),
 }
 
 impl Page {
     /// Returns the page that follows a response, or `None` if it is the last one.
     pub(super) fn after(request: &Request, response: &Response) -> Option<Page> {
+        let linked = |link: String| {
+            let absolute = response.url.as_ref().and_then(|url| url.join(&link).ok());
+            Page::Link(absolute.map_or(link, String::from))
+        };
         let Some(pointer) = &request.next else {
             let mut links = response.headers.get_all(LINK).into_iter();
-            return links.find_map(|links| next_link(links.to_str().ok()?)).map(Page::Link);
+            return links.find_map(|links| next_link(links.to_str().ok()?)).map(linked);
         };
 
         let next = response.find(pointer);
@@ -46,11 +50,7 @@ impl Page {
         if ["", "0", "false"].contains(&text.as_str()) {
             return None;
         }
-        Some(if request.names().contains(&"cursor") {
-            Page::Cursor(next)
-        } else {
-            Page::Link(text)
-        })
+        Some(if request.names().contains(&"cursor") { Page::Cursor(next) } else { linked(text) })
     }
 
     /// Turns `url`, which was built from `request`, into this page's URL.
@@ -179,6 +179,16 @@ mod tests {
         assert_eq!(next_link(header).as_deref(), Some("/a?p=3;x,y"));
         assert_eq!(next_link("</a?p=3>;rel=next, </a>;rel=first").as_deref(), Some("/a?p=3"));
         assert_eq!(next_link(r#"</a>; rel="first"; title="next""#), None);
+    }
+
+    #[test]
+    fn a_link_is_relative_to_the_page_that_has_it() {
+        let url = Url::parse("http://node/pages/2/").ok();
+        let mut response = Response { url, ..Response::default() };
+        response.headers.insert(LINK, "<../3/>; rel=next".parse().unwrap());
+
+        let next = Page::after(&Request::default(), &response).unwrap();
+        assert_eq!(adjusted(&next, "/all", "http://node/all"), "http://node/pages/3/");
     }
 
     #[test]

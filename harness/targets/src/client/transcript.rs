@@ -40,22 +40,6 @@ impl Transcript {
     pub(super) fn take(&mut self) -> Vec<Exchange> {
         std::mem::take(&mut self.0)
     }
-
-    /// Replaces a login token with its placeholder.
-    pub(super) fn hide_login(&mut self, token: &str) {
-        /// A shorter token would match ordinary text.
-        const TOKEN_MIN: usize = 4;
-        if token.len() < TOKEN_MIN {
-            return;
-        }
-
-        let in_url = crate::template::url("{token}", &|_| Some(token.into()), "");
-        for Exchange { request, response } in &mut self.0 {
-            for text in std::iter::once(request).chain(response) {
-                *text = text.replace(token, "{login}").replace(&in_url, "{login}");
-            }
-        }
-    }
 }
 
 /// Formats a request: `PUT /kv/r0 [if-match: "3"] {"value":"7"}`. We leave out the headers that all
@@ -159,15 +143,5 @@ mod tests {
     fn padding_is_replaced_with_its_length() {
         let text = format!("1000 é{}7 {}Nw==", "0".repeat(49_999), "MDAw".repeat(150));
         assert_eq!(abridged(&text), "1000 é[0 x 49,999]7 [MDAw x 150]Nw==");
-    }
-
-    #[test]
-    fn a_login_token_is_replaced_in_a_url_too() {
-        let mut transcript = Transcript::default();
-        transcript.add("GET /k?t=a%2Fbcd".into(), Some("401 a/bcd expired".into()));
-        transcript.hide_login("a/bcd");
-
-        let response = Some("401 {login} expired".to_string());
-        assert_eq!(transcript.take(), [Exchange { request: "GET /k?t={login}".into(), response }]);
     }
 }

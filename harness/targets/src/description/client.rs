@@ -9,6 +9,7 @@ use splitbrain_history::operation::{Capability, OpKind};
 
 use super::conformance::Configuration;
 use super::request::{Request, ResponseCheck};
+use crate::template;
 
 /// How clients send operations and read the responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -61,6 +62,14 @@ pub struct ClientSpec {
     pub can: Vec<Capability>,
     /// The configurations that `splitbrain driver conform` tests; see docs/guides/drivers.md.
     pub conformance: Vec<Configuration>,
+}
+
+impl ClientSpec {
+    /// Returns whether any request carries the token from `login`.
+    pub(crate) fn sends_login(&self) -> bool {
+        let in_headers = self.headers.values().flat_map(|header| template::names(header));
+        in_headers.chain(self.http.values().flat_map(Request::names)).any(|name| name == "login")
+    }
 }
 
 /// Which clients move to the leader, if the store has one.

@@ -49,7 +49,7 @@ pub use self::request::{Request, ResponseCheck};
 pub use self::response::Response;
 pub use self::task::Task;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 
@@ -257,16 +257,22 @@ impl Description {
         }
     }
 
-    /// Returns whether a template, a patch or the package depends on a setting.
-    pub fn uses_setting(&self, setting: &str) -> bool {
-        let selects_package = setting == installed::VERSION && self.general.package.is_some();
-        let pads_values = setting == VALUE_SIZE && !self.client.http.is_empty();
-        let is_password = setting == PASSWORD && self.mentions(|name| name == "cluster.password");
-        selects_package
-            || pads_values
-            || is_password
-            || self.general.when.contains_key(setting)
-            || template::names_in(&to_json(self)).contains(&setting)
+    /// Returns every name that a template, a patch or the package depends on.
+    pub fn used_settings(&self) -> BTreeSet<String> {
+        let keys = to_json(self);
+        let mut used: BTreeSet<String> =
+            template::names_in(&keys).into_iter().map(String::from).collect();
+        used.extend(self.general.when.keys().cloned());
+
+        let implied = [
+            (installed::VERSION, self.general.package.is_some()),
+            (VALUE_SIZE, !self.client.http.is_empty()),
+            (PASSWORD, self.mentions(|name| name == "cluster.password")),
+        ];
+        used.extend(
+            implied.iter().filter(|(_, is_used)| *is_used).map(|(name, _)| name.to_string()),
+        );
+        used
     }
 
     /// Returns whether the nodes are an application's workers, which need not listen on any port.
@@ -458,7 +464,7 @@ impl Description {
     }
 
     /// Returns the `when` patch for a setting's value. `*` matches any non-empty value.
-    fn patch_for(&self, setting: &str, value: &str) -> Option<&Json> {
+    pub(crate) fn patch_for(&self, setting: &str, value: &str) -> Option<&Json> {
         let patches = self.general.when.get(setting)?;
         match patches.get(value) {
             None if !value.is_empty() => patches.get("*"),

@@ -21,6 +21,8 @@ pub struct Response {
     pub(crate) is_close_delimited: bool,
     /// The headers of an HTTP response.
     pub(crate) headers: HeaderMap,
+    /// The request's URL, to which the response's links are relative.
+    pub(crate) url: Option<reqwest::Url>,
 }
 
 impl Response {

@@ -234,13 +234,11 @@ fn keep_clients_only(base: &mut Json, heir: &Description) {
     }
 
     // Remove the settings that nothing uses any more.
-    let rest = base.clone();
+    let mut used = heir.used_settings();
+    used.extend(template::names_in(base).into_iter().map(String::from));
+    used.extend(base["when"].as_object().into_iter().flat_map(|when| when.keys().cloned()));
     if let Some(Json::Object(settings)) = base.get_mut("set") {
-        settings.retain(|name, _| {
-            template::names_in(&rest).contains(&name.as_str())
-                || rest["when"].get(name).is_some()
-                || heir.uses_setting(name)
-        });
+        settings.retain(|name, _| used.contains(name));
     }
 
     let settings = base["set"].clone();

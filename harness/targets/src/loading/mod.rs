@@ -20,6 +20,7 @@ pub mod builtin_check;
 pub mod by_url;
 pub mod catalog;
 pub(crate) mod commands;
+mod isolation;
 pub(crate) mod known_targets;
 mod layout;
 pub mod like;

@@ -151,7 +151,10 @@ impl NameChecker<'_> {
         if words.len() > 1 && self.has(&corrected, scope) {
             return Some(corrected);
         }
-        nearest(name, self.names(scope)).map(String::from)
+
+        let settings = self.description.general.set.keys().chain(self.switches).map(String::as_str);
+        let names = self.names(scope).into_iter().chain(settings);
+        nearest(name, names).filter(|meant| self.has(meant, scope)).map(String::from)
     }
 
     /// Returns whether a word combines different node lists, such as `all` and `others`. We can't
@@ -182,13 +185,19 @@ impl NameChecker<'_> {
             Scope::Node(more) => self.is_process_property(name, more.contains(&"member")),
             _ => false,
         };
-        is_process_property || template::path(name).is_some() || self.names(scope).contains(&name)
+        let is_setting = !matches!(scope, Scope::Prose | Scope::Setting)
+            && (self.description.general.set.contains_key(name)
+                || self.switches.iter().any(|switch| switch == name));
+        is_setting
+            || is_process_property
+            || template::path(name).is_some()
+            || self.names(scope).contains(&name)
     }
 
-    /// Returns the names available in a scope, except names that refer to other processes.
+    /// Returns the names available in a scope, except settings and names that refer to other processes.
     fn names(&self, scope: Scope) -> Vec<&str> {
-        let mut names: Vec<&str> = match scope {
-            Scope::Prose | Scope::Setting => return Vec::new(),
+        match scope {
+            Scope::Prose | Scope::Setting => Vec::new(),
             Scope::Constant(more) => more.to_vec(),
             Scope::BeforeCluster => [&BEFORE_CLUSTER[..], &["folder"]].concat(),
             Scope::Node(more) => {
@@ -198,9 +207,7 @@ impl NameChecker<'_> {
             Scope::Client(kind) => self.client_names(kind),
             Scope::Step => [&["key", "value", "by"][..], &CLUSTER_PROPERTIES].concat(),
             Scope::Consistency => vec!["seen", "max-staleness-ms"],
-        };
-        names.extend(self.description.general.set.keys().chain(self.switches).map(String::as_str));
-        names
+        }
     }
 
     /// Returns the names that have a value in the request for `kind`, or in any request if that is

@@ -12,6 +12,7 @@ use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId, OpKind};
 use splitbrain_record::Leaders;
 
+use super::isolation::PatchIsolation;
 use super::mistakes;
 pub use super::placeholders::NameChecker;
 use super::placeholders::reserved_names;
@@ -24,7 +25,7 @@ use crate::description::{
     ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
     REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json, transaction,
 };
-use crate::processes::COMMANDS;
+use crate::processes::{COMMANDS, Settings};
 use crate::template::{self, shell};
 use splitbrain_config::Problem;
 use splitbrain_results::nofollow;
@@ -77,7 +78,7 @@ fn problems_with_each_patch(
     description: &Description,
     switches: &[String],
 ) -> Vec<Problem> {
-    let problems_with = |settings: &BTreeMap<String, String>| match description.with(settings) {
+    let problems_with = |part: &Description, settings: &Settings| match part.with(settings) {
         Ok(patched) => {
             let mut found = validate(&patched, spec, switches);
             found.extend(check_local_level(description, &patched, spec.nodes));
@@ -86,12 +87,17 @@ fn problems_with_each_patch(
         Err(why) => vec![problem(&["when"], why.to_string())],
     };
 
-    let mut all = problems_with(&spec.all_settings());
+    let mut chosen = spec.all_settings();
+    let mut all = problems_with(description, &chosen);
+    all.extend(unused_compose_settings(description));
+
+    chosen.retain(|name, value| description.patch_for(name, value).is_some());
+    let patches_alone = PatchIsolation::new(description);
     for (name, patches) in &description.general.when {
         for value in patches.keys() {
-            let mut settings = spec.all_settings();
+            let mut settings = chosen.clone();
             settings.insert(name.clone(), value.clone());
-            let mut patch_problems = problems_with(&settings);
+            let mut patch_problems = problems_with(&patches_alone.only(&settings), &settings);
             patch_problems.retain(|problem| !all.contains(problem));
             if let Some(why) = why_never_applied(description, switches, name, value) {
                 patch_problems.push(problem(&[], format!("this never applies: {why}")));
@@ -105,6 +111,22 @@ fn problems_with_each_patch(
         }
     }
     all
+}
+
+/// Checks that every setting has an effect. Otherwise the report would list a setting that the store
+/// never saw.
+fn unused_compose_settings(description: &Description) -> Vec<Problem> {
+    if description.containers.compose.is_none() {
+        return Vec::new();
+    }
+
+    let used = description.used_settings();
+    let unused = description.general.set.keys().filter(|name| !used.contains(*name));
+    let describe = |name: &String| {
+        let help = format!("pass it to the Compose file with `env: {{ NAME: \"{{{name}}}\" }}`");
+        problem(&["set", name], format!("the setting `{name}` would have no effect; {help}"))
+    };
+    unused.take(PROBLEMS_MAX).map(describe).collect()
 }
 
 /// Rejects local reads that are sent exactly like linearizable ones. The reverse is fine: a
@@ -169,7 +191,6 @@ fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -
     if description.containers.compose.is_some() {
         validator.check_compose_conflicts();
         validator.check_compose_services();
-        validator.check_compose_settings();
     } else {
         validator.check_no_compose_keys();
     }
@@ -531,17 +552,6 @@ impl Validator<'_> {
             if !seen.insert(name) {
                 self.add(&["containers"], format!("the service `{name}` is listed twice"));
             }
-        }
-    }
-
-    /// Checks that every setting has an effect. Otherwise the report would list a setting that the
-    /// store never saw.
-    fn check_compose_settings(&mut self) {
-        let description = self.description;
-        for name in description.general.set.keys().filter(|name| !description.uses_setting(name)) {
-            let help =
-                format!("pass it to the Compose file with `env: {{ NAME: \"{{{name}}}\" }}`");
-            self.add(&["set", name], format!("the setting `{name}` would have no effect; {help}"));
         }
     }
 

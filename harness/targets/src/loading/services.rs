@@ -102,8 +102,9 @@ fn inherit(service: &mut Description, parent: &Description, settings: &BTreeMap<
     }
     let has_same_package = service.general.package == parent.general.package;
 
+    let used = service.used_settings();
     for (name, setting) in &parent.general.set {
-        if service.uses_setting(name) && (name != VERSION || has_same_package) {
+        if used.contains(name) && (name != VERSION || has_same_package) {
             let default = settings.get(name).unwrap_or(&setting.default).clone();
             service
                 .general

@@ -142,6 +142,21 @@ pub fn with_paths(text: &str) -> String {
     })
 }
 
+/// Rewrites the encoded paths below `directory` as a user would write them in that directory.
+pub fn with_relative_paths(text: &str, directory: &Path) -> String {
+    let relative = |name: &str| {
+        let path = format!("./{}", Path::new(&path(name)?).strip_prefix(directory).ok()?.display());
+        if path.contains(['\'', '"', '\\', '{']) {
+            return None;
+        }
+        let needs_quotes = path.contains(|c: char| !c.is_alphanumeric() && !"/.-_".contains(c));
+        Some(if needs_quotes { format!("'{path}'") } else { path })
+    };
+    replace(text, |placeholder| {
+        relative(placeholder.name).unwrap_or_else(|| placeholder.renamed(placeholder.name))
+    })
+}
+
 /// Reads every environment variable that a template uses. Fails if one is not set.
 pub fn require_environment(text: &str) -> Result<(), TemplateError> {
     let mut variables = names(text).into_iter().filter_map(|name| name.strip_prefix(ENVIRONMENT));
@@ -286,6 +301,15 @@ mod tests {
         let path = "/My Projects/{key}/it's $(x).py";
         assert_eq!(text(&from_path(Path::new(path)), &values), path);
         assert_eq!(from_path(Path::new("/opt/kv-1.2/kv")), "/opt/kv-1.2/kv");
+    }
+
+    #[test]
+    fn only_a_path_below_the_directory_becomes_relative() {
+        let [plain, spaced, other] =
+            ["/café/é.py", "/café/a b.py", "/thé/a.py"].map(|path| from_path(Path::new(path)));
+
+        let line = with_relative_paths(&format!("{plain} {spaced} {other}"), Path::new("/café"));
+        assert_eq!(line, format!("./é.py './a b.py' {other}"));
     }
 
     #[test]

@@ -9,7 +9,7 @@
 
 use std::iter::Peekable;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::str::CharIndices;
 
 /// A command line's words, with their quotes removed.
@@ -39,10 +39,10 @@ pub fn split(line: &str) -> Option<Vec<String>> {
 /// that `old.py` replaces the script in `python3 kv.py`. Otherwise, it replaces the first word.
 pub fn with_program(line: &str, program: &Path) -> String {
     let words = CommandLine::parse(line).unwrap_or_default().words;
-    let has_name = |word: &&Word| Path::new(&word.text).file_name() == program.file_name();
-    let has_extension = |word: &&Word| {
-        program.extension().is_some_and(|it| Path::new(&word.text).extension() == Some(it))
-    };
+    let path = |word: &Word| PathBuf::from(super::with_paths(&word.text));
+    let has_name = |word: &&Word| path(word).file_name() == program.file_name();
+    let has_extension =
+        |word: &&Word| program.extension().is_some_and(|it| path(word).extension() == Some(it));
 
     let word = words.iter().find(has_name).or(words.iter().find(has_extension)).or(words.first());
     let mut line = line.to_string();
@@ -114,6 +114,7 @@ mod tests {
         assert_eq!(with("'/a b/kv' --dir {data}", "/old"), "/old --dir {data}");
         assert_eq!(with("python3 /a/kv.py 'x  y'", "/old.py"), "python3 /old.py 'x  y'");
         assert_eq!(with("env A=1 /a/kv {data}", "/old/kv"), "env A=1 /old/kv {data}");
+        assert_eq!(with("python3 {file:///a%20b/kv.py}", "/old/kv.py"), "python3 /old/kv.py");
     }
 
     #[test]

@@ -46,12 +46,17 @@ impl Timers {
         clocks: &Clocks,
     ) -> io::Result<Option<Registers>> {
         let [timer, flags, setting, ..] = call.arguments();
-        let is_timerfd = call.call() == libc::SYS_timerfd_settime;
-        if is_timerfd {
-            // Remember the timerfd, so that we can re-arm it whenever the false clocks change.
-            self.0.insert((process, timer as RawFd));
-        } else if call.call() != libc::SYS_timer_settime {
+        if ![libc::SYS_timerfd_settime, libc::SYS_timer_settime].contains(&call.call()) {
             return Ok(None);
+        }
+
+        // Remember a timerfd, so that we can re-arm it whenever the false clocks change. That needs
+        // pidfd_getfd(2), which Docker forbids by default.
+        let timerfd = (process, timer as RawFd);
+        let can_rearm = call.call() == libc::SYS_timerfd_settime
+            && (self.0.contains(&timerfd) || duplicate(process, timerfd.1).is_some());
+        if can_rearm {
+            self.0.insert(timerfd);
         }
 
         // `setting` points to an `itimerspec`: the interval, then the first expiry, where 0 disarms the timer.
@@ -59,10 +64,10 @@ impl Timers {
         let Some(interval) = Timespec.read(memory, setting) else { return Ok(None) };
         let Some(expiry @ 1..) = Timespec.read(memory, expiry_address) else { return Ok(None) };
 
-        // Only a timerfd follows the false clock's speed. We can't re-arm other timers at the heal,
+        // Only such a timer follows the false clock's speed. We can't re-arm other timers at the heal,
         // so a slowed timer would outlast its fault.
         let steady = clocks.get(ClockKind::Steady);
-        let real_span = |span: Nanos| if is_timerfd { steady.real_span(span) } else { span };
+        let real_span = |span: Nanos| if can_rearm { steady.real_span(span) } else { span };
         let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
         if !is_absolute && real_span(expiry) == expiry {
             return Ok(None);

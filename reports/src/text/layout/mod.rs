@@ -4,6 +4,6 @@ pub(crate) mod document;
 mod markdown;
 pub(crate) mod markdown_text;
 pub(crate) mod table;
-mod terminal;
+pub(crate) mod terminal;
 pub(crate) mod theme;
 pub(crate) mod words;

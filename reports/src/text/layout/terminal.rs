@@ -23,10 +23,20 @@ impl Document {
     }
 }
 
-/// Finishes a line of YAML, which the user will paste, so we neither wrap nor respell it. The escape keeps a
-/// CI runner from taking a quoted `##[` for a command, and means the same.
+/// Renders YAML as every screen does.
+pub fn yaml(text: &str, style: &Style) -> String {
+    let mut doc = Document::default();
+    doc.code("yaml", text.lines().map(String::from).collect());
+    doc.text(style)
+}
+
+/// Finishes a line of YAML, which the user will paste, so we neither wrap nor respell it. A terminal or a CI
+/// runner would obey some text, but that is always quoted, so an escape means the same.
 fn exact(line: &str) -> String {
-    page::without_controls(line).replace("##[", r"#\u0023[") + "\n"
+    let escaped = |glyph: char| {
+        if page::is_control(glyph) { format!("\\u{:04x}", u32::from(glyph)) } else { glyph.into() }
+    };
+    line.chars().map(escaped).collect::<String>().replace("##[", r"#\u0023[") + "\n"
 }
 
 fn lines(block: &Block) -> Vec<String> {

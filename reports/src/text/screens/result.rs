@@ -116,7 +116,7 @@ pub(crate) fn describe(
     if has_passed {
         passed(doc, own, detail);
     }
-    standard::scope(doc, suite);
+    standard::scope(doc, suite, known_bugs::prevented(own));
 
     known_bugs::section(doc, own);
 

@@ -1,10 +1,8 @@
-//! Lists the known bugs that appeared, and the tests that they cut short, whatever the suite's result:
+//! Lists the known bugs that appeared, whatever the suite's result:
 //!
 //! ```text
 //! Known bugs that appeared:
 //!   - https://example.org/issues/7 (41 lost writes in torn-writes and walk)
-//! Not tested:
-//!   - walk: a known bug kept it from its final checks
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,15 +21,16 @@ pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
 
     doc.paragraph("", "Known bugs that appeared:");
     doc.items("  - ", issues.into_iter().map(|issue| describe(issue, suite)));
+}
 
-    let unverified =
-        suite.runs.iter().filter(|run| run.result == RunResult::Pass && is_unverified(run));
-    let mut untested: Vec<String> = unverified.map(|run| untested(run, suite)).collect();
-    untested.extend(suite.runs.iter().filter_map(skipped_faults));
-    if !untested.is_empty() {
-        doc.item("", "Not tested:");
-        doc.items("  - ", untested);
-    }
+/// Describes what known bugs kept the tests from doing.
+pub(crate) fn prevented(suite: &SuiteRecord) -> Vec<String> {
+    let with_bugs = suite.runs.iter().filter(|run| !run.known_bugs_seen().is_empty());
+    let unverified = with_bugs.filter(|run| run.result == RunResult::Pass && is_unverified(run));
+
+    let mut prevented: Vec<String> = unverified.map(|run| untested(run, suite)).collect();
+    prevented.extend(suite.runs.iter().filter_map(skipped_faults));
+    prevented
 }
 
 fn describe(issue: &str, suite: &SuiteRecord) -> String {

@@ -9,6 +9,7 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_judge::HIDDEN_EXIT;
 use splitbrain_record::{
     Obstacle, Resources, RunResult, StandardScope, SuiteRecord, Untested, Use,
 };
@@ -16,24 +17,45 @@ use splitbrain_record::{
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 
-/// Adds a paragraph for each guarantee of the standard suite, and the tests that exceeded the budget.
-pub(crate) fn scope(doc: &mut Document, suite: &SuiteRecord) {
-    let over_budget = &suite.plan.over_budget;
+/// Adds a paragraph for each guarantee of the standard suite, and what no guarantee's tests covered.
+/// `prevented` says what known bugs prevented.
+pub(crate) fn scope(doc: &mut Document, suite: &SuiteRecord, prevented: Vec<String>) {
+    let mut others = prevented;
+    if suite.runs.iter().any(|run| run.remarks.iter().any(|remark| remark == HIDDEN_EXIT)) {
+        others.push(format!("crashes of child processes: {HIDDEN_EXIT}"));
+    }
+
+    let mut left_out = suite.plan.over_budget.clone();
     if let [only] = &suite.plan.standard[..] {
-        return paragraph(doc, only, over_budget);
+        paragraph(doc, only);
+        if only.stopped_by.is_some() {
+            return;
+        }
+        left_out.extend_from_slice(&only.untested);
+        return not_tested(doc, &left_out, others);
     }
 
     for scope in &suite.plan.standard {
-        paragraph(doc, scope, &[]);
+        paragraph(doc, scope);
+        if scope.stopped_by.is_none() {
+            not_tested(doc, &scope.untested, Vec::new());
+        }
     }
-    if !over_budget.is_empty() {
+    if !left_out.is_empty() || !others.is_empty() {
         doc.gap();
-        doc.item("", "Not tested:");
-        untested(doc, over_budget);
+        not_tested(doc, &left_out, others);
     }
 }
 
-fn paragraph(doc: &mut Document, scope: &StandardScope, over_budget: &[Untested]) {
+fn not_tested(doc: &mut Document, tests: &[Untested], others: Vec<String>) {
+    if !tests.is_empty() || !others.is_empty() {
+        doc.item("", "Not tested:");
+        doc.items("  - ", others);
+        untested(doc, tests);
+    }
+}
+
+fn paragraph(doc: &mut Document, scope: &StandardScope) {
     doc.gap();
     doc.items("", scope.guarantee.iter().map(|name| format!("Guarantee {name}:")));
     if let Some(result) = scope.stopped_by {
@@ -44,12 +66,6 @@ fn paragraph(doc: &mut Document, scope: &StandardScope, over_budget: &[Untested]
     sentences.extend(resources_in_use(scope.resources));
     sentences.extend(scope.failover.clone());
     doc.item("", &sentences.join(" "));
-
-    let left_out = [over_budget, &scope.untested].concat();
-    if !left_out.is_empty() {
-        doc.item("", "Not tested:");
-        untested(doc, &left_out);
-    }
 }
 
 fn why_stopped(baseline: RunResult) -> &'static str {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use splitbrain_judge::findings::template;
-use splitbrain_judge::{assertion_coverage, quotes_the_store, wording};
+use splitbrain_judge::{HIDDEN_EXIT, assertion_coverage, quotes_the_store, wording};
 use splitbrain_record::{
     Check, CheckName, Event, FaultKind, Measurement, Metric, Outcome, Purpose, RunRecord,
     SuiteRecord, units,
@@ -81,7 +81,7 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     let mut tests: Vec<_> = suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
     // The remarks on a crash image only describe it.
     tests.retain(|test| test.crash_images.is_none());
-    let is_other = |fact: &&String| !quotes_the_store(fact);
+    let is_other = |fact: &&String| !quotes_the_store(fact) && *fact != HIDDEN_EXIT;
     tests.retain(|test| test.workloads().flat_map(|own| &own.remarks).any(|fact| is_other(&fact)));
     // The standard suite's first tests show how the store fails over. Many later faults are meant
     // to be too short for that.

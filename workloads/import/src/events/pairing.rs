@@ -17,7 +17,7 @@ use crate::edn::{Edn, Notation};
 use crate::forms::{Event, FileEnd, Position};
 use crate::indices::{IndexDisorder, Indices};
 use crate::options::{Choices, EventOrder};
-use crate::timeline::{self, TimeOrderCheck, Timeline};
+use crate::timeline::{TimeOrderCheck, Timeline};
 use crate::{Remark, fields};
 
 /// The state for matching completions to invocations.
@@ -104,6 +104,7 @@ impl<'c> Pairing<'c> {
         if let Some(order) = self.indices.finish()? {
             remarks.push(Remark::Order(order));
         }
+        self.clock.expect_readable_times(self.choices)?;
         self.clock.report_contradiction(self.choices, &mut remarks);
         self.sessions.report_assumptions(self.choices, &mut remarks);
         if self.clock.lacks_times {
@@ -202,7 +203,7 @@ impl EventClock {
             self.last = self.last.max(position.line);
         }
 
-        self.time_order.take(position, is_invocation, event.moment().and_then(timeline::time));
+        self.time_order.take(position, is_invocation, event.moment());
         let at = match event.time {
             Some(Edn::Int(nanoseconds)) => Micros(u64::try_from(nanoseconds).unwrap_or(0) / 1000),
             _ => {
@@ -211,6 +212,17 @@ impl EventClock {
             }
         };
         Timestamp { seq: self.last, at }
+    }
+
+    /// Fails if we can't tell whether the times contradict the line order, unless the user vouches for it.
+    fn expect_readable_times(&mut self, choices: &Choices<'_>) -> Result<(), HistoryError> {
+        let matters = choices.options.order.is_none() && choices.needs_real_time();
+        match self.time_order.unreadable.take() {
+            Some(error) if matters => Err(error.with_help(
+                "correct the times, or pass --order lines if the lines are in real-time order",
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Reports an ambiguity if `:time` contradicts the line order.

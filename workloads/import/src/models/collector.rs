@@ -169,6 +169,8 @@ impl<'f> Collector<'f> {
             _ => self.registers.operation(raw, keys, self.choices.get())?,
         };
 
+        keys.expect_one_form(raw)?;
+
         // Operations arrive as they complete, so earlier slots may still be empty.
         if self.operations.len() <= raw.number {
             self.operations.resize_with(raw.number + 1, || None);

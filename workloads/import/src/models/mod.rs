@@ -71,6 +71,7 @@ pub(crate) fn read(
         expect_initial_applies(model)?;
     }
     collected.raw.iter().try_for_each(objects::expect_no_argument)?;
+    objects::expect_one_form_of_key(&collected.raw)?;
     // Among the models whose operations are still raw, only these two support several objects named
     // by `:key`.
     if !matches!(model, ModelName::KeyValue | ModelName::Mutex) {
@@ -374,6 +375,8 @@ struct Keys {
     taken: FxHashSet<Arc<str>>,
     /// The key for a history without keys.
     only: Key,
+    /// The first key that appeared both as a number and as text.
+    in_two_forms: Option<i64>,
 }
 
 impl Keys {
@@ -385,7 +388,15 @@ impl Keys {
             others: FxHashMap::default(),
             taken: FxHashSet::default(),
             only: Key::new(ONLY_KEY),
+            in_two_forms: None,
         }
+    }
+
+    /// Fails once a key has appeared both as `7` and as `"7"`. As two keys, they could hide a stale read.
+    fn expect_one_form(&self, latest: &RawOperation<'_>) -> Result<(), HistoryError> {
+        let Some(key) = self.in_two_forms else { return Ok(()) };
+        let what = format!("the key {key} appears both as a number and as the text \"{key}\"");
+        Err(latest.position.malformed(what).with_help("write each key in one form"))
     }
 
     #[inline]
@@ -412,6 +423,7 @@ impl Keys {
     fn new_key(&mut self, key: &Edn<'_>) -> Key {
         let mut name = text(key);
         if self.taken.contains(&name) {
+            self.in_two_forms = self.in_two_forms.or(name.parse().ok());
             name = Arc::from(key.to_string());
         }
         while !self.taken.insert(name.clone()) {

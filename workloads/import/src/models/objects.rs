@@ -6,6 +6,7 @@
 
 use splitbrain_history::HistoryError;
 
+use super::Keys;
 use crate::ModelName;
 use crate::edn::Edn;
 use crate::events::RawOperation;
@@ -24,6 +25,15 @@ pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(
         None => Ok(()),
         Some((raw, other)) => Err(several(raw, model, &first, &other)),
     }
+}
+
+/// Fails at the first operation that writes an earlier operation's key in another form.
+pub(super) fn expect_one_form_of_key(raw: &[RawOperation<'_>]) -> Result<(), HistoryError> {
+    let mut keys = Keys::new();
+    raw.iter().try_for_each(|op| {
+        keys.or_only(op.key.or(op.argument.split_key().0));
+        keys.expect_one_form(op)
+    })
 }
 
 /// Fails if a successful request has an argument although its function takes none. A key or a copy

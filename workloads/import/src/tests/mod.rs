@@ -53,6 +53,26 @@ fn tagged_records_with_crlf_and_a_byte_order_mark_are_read() {
 }
 
 #[test]
+fn keys_and_times_that_cannot_be_compared_are_refused() {
+    let file = |keys: [&str; 2], times: [&str; 2]| {
+        let events = keys.into_iter().zip(times).flat_map(|(key, time)| {
+            ["invoke", "ok"].map(|kind| {
+                format!("{{:process 0 :type :{kind} :f :write :value [{key} 1] :time {time}}}\n")
+            })
+        });
+        error(events.collect::<String>().as_bytes())
+    };
+
+    for (error, line, cause) in [
+        (file(["7", r#""7""#], ["1", "2"]), 3, "both as a number and as the text"),
+        (file(["7", "7"], [r#""10:00:01.123""#; 2]), 1, "needs a date"),
+        (file(["7", "7"], ["1", r#""2027-01-09T10:00:01Z""#]), 3, "an earlier one is a number"),
+    ] {
+        assert!(error.contains(&format!("line {line}")) && error.contains(cause), "{error}");
+    }
+}
+
+#[test]
 fn a_plume_file_may_have_crlf_and_empty_lines() {
     let lost_update = "r(4,0,0,10)\r\nr(4,0,1,11)\r\nw(4,8,0,10)\r\n\r\nw(4,9,1,11)";
     let (history, _) = open(&mut lost_update.as_bytes(), &ReadOptions::default()).unwrap();

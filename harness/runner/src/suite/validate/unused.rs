@@ -22,13 +22,16 @@ pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &Know
     for (path, spec) in targets {
         let Some(spec) = spec else { continue };
         let Some(kind) = spec.kind_in(kinds) else { continue };
-        for (name, value) in &spec.settings {
-            let is_changed =
-                kind.general.set.get(name).is_some_and(|setting| setting.default != *value);
-            if is_changed && !is_used(name, kind, suite) {
-                problems.0.push(problem(&path, name));
-            }
-        }
+        let is_changed = |name: &&String| {
+            kind.general
+                .set
+                .get(*name)
+                .is_some_and(|setting| setting.default != spec.settings[*name])
+        };
+        let changed = spec.settings.keys().filter(is_changed).collect();
+        problems
+            .0
+            .extend(unused(changed, kind, suite).into_iter().map(|name| problem(&path, name)));
     }
 }
 
@@ -45,23 +48,33 @@ pub(in crate::suite) fn declared_setting_problems(
 
     let has_value =
         |name| kind.general.set.get(name).is_some_and(|setting| !setting.default.is_empty());
-    let unused =
-        written.general.set.keys().filter(|name| has_value(*name) && !is_used(name, kind, suite));
-    unused.map(|name| problem(&Path::from_keys(&["target"]), name)).collect()
+    let declared = written.general.set.keys().filter(|name| has_value(*name)).collect();
+    let path = Path::from_keys(&["target"]);
+    unused(declared, kind, suite).into_iter().map(|name| problem(&path, name)).collect()
 }
 
-fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {
+/// Returns the settings among `names` that neither the target nor a test uses.
+fn unused<'n>(mut names: Vec<&'n String>, kind: &Description, suite: &Suite) -> Vec<&'n String> {
     // A target with `compose` has its own check for unused settings, with its own advice.
-    if name == SPARES || kind.containers.compose.is_some() || kind.uses_setting(name) {
-        return true;
+    if names.is_empty() || kind.containers.compose.is_some() {
+        return Vec::new();
     }
 
-    suite.tests.iter().any(|run| {
+    let in_target = kind.used_settings();
+    names.retain(|name| *name != SPARES && !in_target.contains(*name));
+    for run in &suite.tests {
+        if names.is_empty() {
+            break;
+        }
+
         let fault_commands = run.possible_faults().flat_map(|spec| spec.fault.needs().commands);
         let check_commands = run.load(suite).checks.into_values().map(|check| check.0.command);
-        let mut lines = fault_commands.map(|(_, line)| line).chain(check_commands);
-        lines.any(|line| template::names(&line).contains(&name))
-    })
+        for line in fault_commands.map(|(_, line)| line).chain(check_commands) {
+            let used = template::names(&line);
+            names.retain(|name| !used.contains(&name.as_str()));
+        }
+    }
+    names
 }
 
 fn problem(target: &Path, name: &str) -> Problem {

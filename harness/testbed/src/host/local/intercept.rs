@@ -8,13 +8,13 @@
 //! intercept only the calls that this start needs.
 //!
 //! We wrap the node's command line in the hidden subcommand `__intercept`. It installs a seccomp
-//! filter, sends the filter's listener to the harness over a socket in the node's directory, and
+//! filter, sends the filter's listener to the harness over a Unix socket, and
 //! execs the node. In the harness, one thread per started node handles the calls.
 
 use std::ffi::{CStr, OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::UnixStream;
@@ -27,8 +27,10 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use nix::errno::Errno;
 use nix::libc::{self, c_long, seccomp_notif};
+use splitbrain_file_layer::rendezvous::{self, Rendezvous};
 use splitbrain_file_layer::{LayerCall, health};
 use splitbrain_history::operation::NodeId;
+use splitbrain_results::nofollow::Dir;
 use splitbrain_targets::{OWN_PROGRAM, disk};
 
 use crate::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
@@ -41,7 +43,8 @@ pub(crate) const COMMAND: &str = "__intercept";
 /// How long the harness waits for the wrapper, which may first have to wait for a file layer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The libc crate has no name for this call on Arm.
+// The libc crate has no names for these calls on Arm.
+const SYS_SYNC_FILE_RANGE: c_long = if cfg!(target_arch = "x86_64") { 277 } else { 84 };
 const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
 /// Where a system call's arguments name a file, by argument position.
@@ -65,8 +68,7 @@ const CALLS: &[(c_long, FileCall, &[Operand])] = {
         (libc::SYS_pwritev2, FileCall::Write, &[Descriptor(0)]),
         (libc::SYS_fsync, FileCall::Sync, &[Descriptor(0)]),
         (libc::SYS_fdatasync, FileCall::Sync, &[Descriptor(0)]),
-        #[cfg(target_arch = "x86_64")]
-        (libc::SYS_sync_file_range, FileCall::Sync, &[Descriptor(0)]),
+        (SYS_SYNC_FILE_RANGE, FileCall::Sync, &[Descriptor(0)]),
         #[cfg(target_arch = "x86_64")]
         (libc::SYS_rename, FileCall::Rename, &[Path(0), Path(1)]),
         (SYS_RENAMEAT, FileCall::Rename, &[At(0), At(2)]),
@@ -126,8 +128,8 @@ pub(crate) fn exec_under_filter(args: &[OsString]) -> anyhow::Result<()> {
         numbers.extend(MKDIR_CALLS);
     }
 
-    let harness = UnixStream::connect(socket_in(&File::open(directory)?))
-        .context("cannot connect to the harness")?;
+    let harness =
+        rendezvous::connect(Path::new(directory)).context("cannot connect to the harness")?;
     let listener = seccomp::install(&numbers, &UNSUPPORTED.map(|(call, _)| call))
         .context("cannot install a seccomp filter")?;
     descriptor::send(&harness, listener.0.as_fd()).context("cannot send the seccomp listener")?;
@@ -137,11 +139,6 @@ pub(crate) fn exec_under_filter(args: &[OsString]) -> anyhow::Result<()> {
 
     let error = Command::new(program).args(arguments).exec();
     Err(error).with_context(|| format!("cannot run {}", program.display()))
-}
-
-/// Returns a short path to the socket. The real path could exceed the 108-byte limit (unix(7)).
-fn socket_in(directory: &File) -> PathBuf {
-    format!("/proc/self/fd/{}/calls.sock", directory.as_raw_fd()).into()
 }
 
 /// Handles the calls from the next process that [`wrap`] starts in `directory`, and from all its
@@ -155,14 +152,14 @@ pub(crate) fn supervise(
     let data = fs::canonicalize(directory)?.join("data");
     let interceptor = Interceptor { node, data, breakpoints, layer };
 
-    let directory = File::open(directory)?;
-    fs::remove_file(socket_in(&directory)).ok();
-    let socket = tokio::net::UnixListener::bind(socket_in(&directory))?;
+    let (socket, rendezvous) = Rendezvous::listen(Dir::trusted(directory)?)?;
+    socket.set_nonblocking(true)?;
+    let socket = tokio::net::UnixListener::from_std(socket)?;
 
     // We can ignore errors here: they make the wrapper or the node fail, which is reported.
     tokio::spawn(async move {
         let (wrapper, _) = tokio::time::timeout(CONNECT_TIMEOUT, socket.accept()).await??;
-        fs::remove_file(socket_in(&directory))?;
+        rendezvous.close()?;
         let wrapper = wrapper.into_std()?;
         wrapper.set_nonblocking(false)?;
         std::thread::Builder::new()

@@ -91,7 +91,9 @@ impl Meter {
         let source = if workload.target.spec().runs_commands() {
             let data = workload.directory.data(self.cluster.process_at(Place::Local));
             let watch = FileWatch::start(&[data, workload.directory.path().join(SCRATCH)]);
-            Source::Files(watch.context("cannot watch the data directory")?)
+            Source::Files(watch.context(
+                "cannot watch the data directory; raise `sysctl fs.inotify.max_user_instances`",
+            )?)
         } else if senders.is_empty() || !description.external.urls.is_empty() {
             Source::Unseen
         } else {
