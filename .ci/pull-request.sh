@@ -97,7 +97,9 @@ check_pull_request() {
   step 20m "tests" cargo test --workspace --locked --no-fail-fast
   filtered_tests 5m "lease in etcd" cargo test --workspace --locked --test cluster -- --ignored
   step 5m "short runs of real stores" scripts/dev/try-stores.sh "$out/stores" \
-    "etcd --only leader-cut-off" "redis --only canary-backup" "postgres --only standby-cut-off"
+    "etcd --only leader-cut-off" "redis --only canary-backup" "postgres --only standby-cut-off" \
+    "workloads/examples/etcd-grpc/suite.yaml --only leader-killed" \
+    "workloads/examples/redis-resp/suite.yaml --only power-cut"
   step 10m "tests of the drivers" cargo test --locked --manifest-path workloads/drivers/Cargo.toml \
     --target-dir "$(drivers_cache)" --features etcd,postgres,redis
   step 5m "connection strings" scripts/dev/compare-clients.py "$SPLITBRAIN" postgres redis etcd

@@ -44,6 +44,21 @@ class Client:
         body = {"expect": None if expect is None else str(expect), "value": str(value)}
         return self.call("POST", f"/compare-and-set/{key}", body)["swapped"]
 
+    def status(self):
+        """Returns the node's status. A target asks for it with `status: { driver: status }`.
+
+        The target then points to its fields, as in `leader: /leader`. The names `id`, `ok`, `failed` and
+        `unknown` belong to the driver protocol.
+        """
+        status = self.call("GET", "/status")
+        return {"leader": status["leader"], "role": status["role"]}
+
+    def prepare(self):
+        """Creates what the operations need, such as a table, if the target has `after: [{ driver: prepare }]`.
+
+        Splitbrain repeats this until it succeeds, so it must be safe to repeat.
+        """
+
     def call(self, method, path, body=None):
         self.connection.request(method, path, json.dumps(body))
         response = json.loads(self.connection.getresponse().read())
@@ -62,6 +77,11 @@ def execute(client, request):
     if "compare-and-set" in request:
         swap = request["compare-and-set"]
         return {"ok": True, "done": client.compare_and_set(swap["key"], swap["expect"], swap["value"])}
+    if "status" in request:
+        return {"ok": True, **client.status()}
+    if "prepare" in request:
+        client.prepare()
+        return {"ok": True}
     return {"failed": "unsupported"}
 
 
@@ -71,7 +91,7 @@ def serve(address, requests, output_lock):
     client = None
     while request := requests.get():
         try:
-            client = client or Client(host, int(port), request["timeout_ms"] / 1000)
+            client = client or Client(host.strip("[]"), int(port), request["timeout_ms"] / 1000)
             response = execute(client, request)
         except Refused as error:
             response = {"failed": str(error)}

@@ -57,7 +57,12 @@ impl Workload for JobsSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        vec![Capability::Lock, Capability::ListAppend, Capability::IdempotencyKey]
+        vec![
+            Capability::Lock,
+            Capability::LockToken,
+            Capability::ListAppend,
+            Capability::IdempotencyKey,
+        ]
     }
 
     fn kinds(&self) -> Vec<OpKind> {

@@ -201,6 +201,7 @@ impl WorkloadSpec {
     pub fn adapted(&self, capabilities: &[Capability]) -> WorkloadSpec {
         match self {
             WorkloadSpec::Set(set) => WorkloadSpec::Set(set.adapted(capabilities)),
+            WorkloadSpec::Lock(lock) => WorkloadSpec::Lock(lock.adapted(capabilities)),
             other => other.clone(),
         }
     }

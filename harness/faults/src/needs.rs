@@ -355,7 +355,7 @@ fn missing_for_pause(target: &Description) -> Option<String> {
 /// process listening on a node's address is that node.
 fn is_on_this_machine(target: &Description) -> bool {
     target.external.urls.is_empty()
-        && target.external.addresses.iter().all(|address| address.ip().is_loopback())
+        && target.external.addresses.iter().all(|address| address.is_loopback())
 }
 
 impl AnyFault {

@@ -132,7 +132,7 @@ enum Action {
     /// Save it to a file, and name that file in a suite's first line:
     /// `# yaml-language-server: $schema=suite.schema.json`
     Schema,
-    /// Test a driver, the client program for a store without HTTP
+    /// Test a driver, the client program for a store with a protocol of its own
     #[command(subcommand)]
     Driver(driver::DriverAction),
     /// Print an earlier run's report

@@ -11,7 +11,8 @@ use splitbrain_results::secret;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::client::{advice, connections, curl, exchange};
+use super::client::advice;
+use super::client::connections::Server;
 use super::description::{Request, Response};
 use super::names::Names;
 use super::request_error::RequestError::{self, Permanent, Transient};
@@ -85,11 +86,81 @@ impl Target {
         let limit = self.description().timeouts().command;
         let request =
             DirectRequest { target: self, request: step, names, address, key: None, limit };
-        let built = request.build_http()?;
-        let is_for_node = connections::is_for_node(&built, &request.base(), topology);
-        let words = curl::words(&built, self.description(), is_for_node)?;
-        Some(words.iter().map(|word| secret::masked(word)).collect())
+        let values = |name: &str| request.value(name);
+        let server = self.server(topology, node);
+        let headers = &self.description().client.headers;
+        self.direct_connections.prepare(step, server, headers, &values, limit).ok()?.as_curl(server)
     }
+
+    /// Sends a request straight to a node, with these values for its placeholders. Unlike a probe, it
+    /// succeeds with any response.
+    pub async fn send(
+        &self,
+        request: &Request,
+        topology: &Topology,
+        node: NodeId,
+        values: &(dyn Fn(&str) -> Option<Json> + Sync),
+        limit: Duration,
+    ) -> Result<Response, RequestError> {
+        let server = self.server(topology, node);
+        let headers = &self.description().client.headers;
+        let sent = match self.direct_connections.prepare(request, server, headers, values, limit) {
+            Ok(outgoing) => self.direct_connections.send(outgoing, server, None).await,
+            Err(outcome) => Err(outcome),
+        };
+
+        let outcome = match sent {
+            Ok(response) => return Ok(response),
+            Err(outcome) => outcome,
+        };
+        let is_closed = matches!(&outcome, Outcome::Info(reason) if reason.code() == "connection-lost")
+            && request.line().is_none_or(|(_, path)| path.starts_with('/'))
+            && !is_listening(server.address, limit).await;
+        Err(if is_closed { not_listening(server.address) } else { error_for(&outcome, limit) })
+    }
+
+    /// Compares the target's gRPC calls with the services that a node reports. A permanent error is a
+    /// mistake in the target.
+    pub async fn check_calls(&self, topology: &Topology) -> Result<(), RequestError> {
+        let description = self.description();
+        if description.requests().iter().all(|(_, request)| request.call.is_none()) {
+            return Ok(());
+        }
+
+        let node = self.initial_nodes().find(|node| self.has_clients(*node));
+        let server = self.server(topology, node.unwrap_or(topology.first()));
+        let limit = description.timeouts().command;
+        let schema = self.direct_connections.schema(server, limit).await;
+        let checked = schema.map_err(|outcome| error_for(&outcome, limit))?.check(description);
+        checked.map_err(|mistake| Permanent(format!("{mistake:#}")))
+    }
+
+    fn server<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Server<'a> {
+        let address = topology.nodes[&node].client;
+        Server { description: self.description(), topology, node, address }
+    }
+}
+
+/// Explains why a request got no response.
+fn error_for(outcome: &Outcome, limit: Duration) -> RequestError {
+    let (Outcome::Fail(reason) | Outcome::Info(reason)) = outcome else {
+        unreachable!("it is an error")
+    };
+    let why = advice::for_outcome(outcome).unwrap_or_else(|| match reason.code() {
+        "timeout" => format!("no response within {} ms", limit.as_millis()),
+        "connection-lost" => "the connection was closed without a response".to_string(),
+        "invalid-url-or-header" => "its URL or one of its headers is not valid".to_string(),
+        _ => reason.to_string(),
+    });
+
+    // A node that is starting may refuse a login or reflection for a moment.
+    let may_pass = matches!(outcome, Outcome::Info(_))
+        || ["no-reflection", "not-logged-in"].contains(&reason.code());
+    if may_pass { Transient(why) } else { Permanent(why) }
+}
+
+fn not_listening(address: SocketAddr) -> RequestError {
+    Transient(format!("nothing is listening at {address}"))
 }
 
 /// A request to one node, with its placeholder values.
@@ -105,21 +176,24 @@ struct DirectRequest<'a> {
 }
 
 impl DirectRequest<'_> {
-    /// Runs a command, asks the driver, or sends an HTTP request. An empty request only connects.
+    /// Runs a command, asks the driver, or sends a request. An empty request only connects.
     async fn execute(self) -> Result<Response, RequestError> {
         let answer = if let Some(command) = &self.request.command {
             self.run_command(command).await?
         } else if let Some(operation) = &self.request.driver {
             self.ask_driver(operation).await?
-        } else if self.request.line().is_some() {
-            self.send_http().await?
+        } else if self.request.protocol().is_some() {
+            let Names { topology, node, .. } = self.names;
+            self.target
+                .send(self.request, topology, node, &|name| self.value(name), self.limit)
+                .await?
         } else if is_listening(self.address, self.limit).await {
             return Ok(Response::default());
         } else {
-            return Err(Transient(format!("nothing is listening at {}", self.address)));
+            return Err(not_listening(self.address));
         };
 
-        tracing::debug!("{}: status {}, {}", self.address, answer.status, answer.excerpt());
+        tracing::debug!("{}: {}", self.address, answer.summary());
         if self.is_success(&answer) { Ok(answer) } else { Err(self.error_for(&answer)) }
     }
 
@@ -158,32 +232,8 @@ impl DirectRequest<'_> {
         driver.query(self.address, operation, parameters, self.limit).await
     }
 
-    fn base(&self) -> String {
-        self.target.description().base(self.address)
-    }
-
-    /// Returns `None` if the request is not a valid HTTP request.
-    fn build_http(&self) -> Option<reqwest::Request> {
-        let headers = &self.target.description().client.headers;
-        let values = |name: &str| self.http_value(name);
-        let client = self.target.direct_connections.client();
-        self.request.build(client, (&self.base(), headers), &values, self.limit)?.build().ok()
-    }
-
-    async fn send_http(&self) -> Result<Response, RequestError> {
-        let invalid = || Permanent("its URL or one of its headers is not valid".to_string());
-        let built = self.build_http().ok_or_else(invalid)?;
-
-        let silent = || format!("no response within {} ms", self.limit.as_millis());
-        let routed = self.target.direct_connections.route(built, &self.base(), self.names.topology);
-        exchange::send(routed).await.map_err(|outcome| match outcome {
-            Outcome::Fail(_) => advice::for_outcome(&outcome).map_or_else(invalid, Permanent),
-            _ => Transient(advice::for_outcome(&outcome).unwrap_or_else(silent)),
-        })
-    }
-
-    /// Returns a placeholder's value in an HTTP request.
-    fn http_value(&self, name: &str) -> Option<Json> {
+    /// Returns a placeholder's value in a request.
+    fn value(&self, name: &str) -> Option<Json> {
         match name {
             "key" => self.key.map(|key| key.as_str().into()),
             "timeout-ms" => Some(Json::from(self.limit.as_millis().max(1) as u64)),
@@ -208,7 +258,7 @@ impl DirectRequest<'_> {
         let status = answer.status;
         let text = answer.excerpt();
         if self.request.command.is_none() {
-            return Transient(format!("status {status}: {text}"));
+            return Transient(answer.summary());
         }
 
         match status {

@@ -14,7 +14,7 @@
 //! - `template` defines the placeholder syntax, and `names` supplies the values for one node.
 //! - [`installed`] finds what `splitbrain install` unpacked, and `programs` finds a target's
 //!   programs.
-//! - [`client`] sends a workload's operations, over HTTP or through a `driver` process.
+//! - [`client`] sends a workload's operations, over HTTP, RESP or gRPC, or through a `driver` process.
 //! - [`value_size`] pads the values that clients write.
 //! - `direct` sends the harness's own requests, and `status_probe` interprets a node's status.
 //! - [`disk`] is the protocol for a node's disk fault layer.
@@ -44,6 +44,7 @@ mod status_probe;
 pub mod template;
 mod topology;
 pub mod value_size;
+mod versions;
 
 pub use splitbrain_record::GroupId;
 

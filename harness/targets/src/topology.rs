@@ -3,19 +3,20 @@
 //! For example, n2 listens for peers on its `peer` address. With proxies, n1 doesn't connect there,
 //! but to the proxy that its `dial` map has for n2. That proxy is where we can cut the link.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use splitbrain_history::operation::NodeId;
+use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_results::{logs, secret};
 
 use super::driver::Driver;
 use super::launcher::{ExitWatch, Launcher};
 use super::processes::Sidecar;
+use super::versions::Versions;
 pub use splitbrain_results::logs::LOGS;
 
 /// Maps each real address to the address of its proxy.
@@ -161,6 +162,12 @@ pub struct Topology {
     pub driver: Option<Arc<Driver>>,
     /// Aliases for nodes, such as generated IDs, that we learned from their status.
     pub learned: Mutex<BTreeMap<String, NodeId>>,
+    /// The name that clients ask for when they connect to a node, if it has one.
+    pub server_names: BTreeMap<NodeId, String>,
+    /// The versions with which clients can cause a conflict.
+    pub versions: Versions,
+    /// Each lock's time to live in milliseconds, for the clients that renew it.
+    pub lock_times: Mutex<HashMap<Key, u32>>,
 }
 
 /// The environment variable that gives [`Topology::password`] to every process in a run.
@@ -254,7 +261,33 @@ impl Topology {
         }
 
         let mut nodes = self.nodes.keys().copied();
-        nodes.find(|node| self.addresses_of(*node).any(|address| contains_address(text, address)))
+        nodes.find(|node| self.spellings(*node).any(|address| contains_address(text, &address)))
+    }
+
+    /// Returns every way to write one of a node's addresses, such as `127.0.0.2:7000` and `n1:7000`.
+    fn spellings(&self, node: NodeId) -> impl Iterator<Item = String> {
+        // A name that all nodes share says nothing about the node.
+        let is_own =
+            |name: &&String| self.server_names.values().filter(|it| it == name).count() == 1;
+        let server_name = self.server_names.get(&node).filter(is_own);
+
+        self.addresses_of(node).flat_map(move |address| {
+            let mut hosts = vec![self.own_name(node).to_string()];
+            hosts.extend(server_name.cloned());
+            if let IpAddr::V4(ip) = address.ip() {
+                hosts.push(format!("[{}]", ipv6_of(ip)));
+                hosts.extend((ip == Ipv4Addr::LOCALHOST).then(|| "localhost".to_string()));
+            }
+            let named = hosts.into_iter().map(move |host| format!("{host}:{}", address.port()));
+            named.chain([address.to_string()])
+        })
+    }
+
+    /// Returns the address that a node's host name, such as `n1`, has with this port.
+    pub(crate) fn resolve(&self, host: &str, port: u16) -> Option<SocketAddr> {
+        let node = self.in_run(host.parse().ok()?);
+        self.nodes.get(&node)?;
+        self.addresses_of(node).find(|address| address.port() == port)
     }
 
     /// Returns whether an address leads to one of the cluster's processes, or to a service's.
@@ -276,8 +309,36 @@ impl Topology {
     }
 }
 
-/// Returns whether `text`, such as a URL, contains `address`. Port 700 does not match in `:7001`.
-fn contains_address(text: &str, address: SocketAddr) -> bool {
-    let rest = text.split_once(&address.to_string()).map(|(_, rest)| rest);
-    rest.is_some_and(|rest| !rest.starts_with(|next: char| next.is_ascii_digit()))
+/// Returns whether `text`, such as a URL, contains `address`. `n1:700` is not in `n1:7001` or `main1:700`.
+fn contains_address(text: &str, address: &str) -> bool {
+    text.split_once(address).is_some_and(|(before, after)| {
+        !before.ends_with(|c: char| c.is_ascii_alphanumeric())
+            && !after.starts_with(|c: char| c.is_ascii_digit())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_recognized_by_any_name_with_one_of_its_ports() {
+        let at = |address: &str| Endpoints::at(address.parse().unwrap(), address.parse().unwrap());
+        let topology = Topology {
+            nodes: [(NodeId(1), at("127.0.0.1:700")), (NodeId(2), at("[::1]:700"))].into(),
+            server_names: [(NodeId(2), "db2.example".to_string())].into(),
+            ..Topology::default()
+        };
+
+        for (text, node) in [
+            ("http://n1:700/kv", Some(1)),
+            ("MOVED 7 localhost:700", Some(1)),
+            ("https://db2.example:700", Some(2)),
+            ("[::1]:700", Some(2)),
+            ("n1:7001", None),
+            ("main1:700", None),
+        ] {
+            assert_eq!(topology.node_of(text), node.map(NodeId), "{text}");
+        }
+    }
 }

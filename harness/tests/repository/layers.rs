@@ -31,7 +31,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "driver",
             "description program",
             "installed script",
-            "disk embedded launcher no_proxy processes replaced request_error role status template",
+            "disk embedded launcher no_proxy processes replaced request_error role status template versions",
         ],
     ),
     (

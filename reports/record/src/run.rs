@@ -360,6 +360,25 @@ pub struct OperationStats {
     pub max: Option<Micros>,
     /// The number of `fail` and `info` outcomes by reason.
     pub reasons: BTreeMap<Reason, u64>,
+    /// How each reason was classified, and what became of its writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<ErrorStats>,
+}
+
+/// The operations that ended with one error.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ErrorStats {
+    /// The error, without its numbers.
+    pub reason: Reason,
+    /// Whether it counted as failed, and not as unknown.
+    pub is_definite: bool,
+    /// How many operations got it.
+    pub count: u64,
+    /// How many of those wrote a value that no other operation wrote.
+    pub writes: u64,
+    /// How many of those values a read returned.
+    pub appeared: u64,
 }
 
 /// The regions in a run.

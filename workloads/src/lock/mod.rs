@@ -128,6 +128,13 @@ impl Workload for LockSpec {
 }
 
 impl LockSpec {
+    /// Turns off fencing for a lock without tokens, which doesn't promise it.
+    pub(super) fn adapted(&self, capabilities: &[Capability]) -> LockSpec {
+        let lacks_tokens = capabilities.contains(&Capability::Lock)
+            && !capabilities.contains(&Capability::LockToken);
+        LockSpec { fencing: self.fencing && !lacks_tokens, ..self.clone() }
+    }
+
     fn read(&self, resource: Key, consistency: Consistency) -> Op {
         if self.fencing {
             Op::ReadGuarded { resource, consistency }

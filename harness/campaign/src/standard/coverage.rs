@@ -96,7 +96,8 @@ fn ask_for<'a>(
     description: &Description,
 ) -> String {
     let has_driver = description.client.driver.is_some();
-    let key = if has_driver { driver_key } else { http_key };
+    let protocol = description.client.protocol().key();
+    let key = |need| if has_driver { driver_key(need) } else { request_key(need, protocol) };
 
     let mut phrases = Vec::new();
     for (workload, needs) in lacking.filter(|(_, needs)| !needs.is_empty()) {
@@ -114,28 +115,29 @@ fn driver_key(capability: Capability) -> String {
     use Capability::{Transaction, TransactionalAppend, TransactionalDelete};
     match capability {
         TransactionalAppend | TransactionalDelete => Transaction.to_string(),
+        Capability::LockToken => Capability::Lock.to_string(),
         other => other.to_string(),
     }
 }
 
 /// Returns the key that declares a capability in a target without a driver.
-fn http_key(capability: Capability) -> String {
-    let key = match capability {
-        Capability::AtomicList => "http.list",
-        Capability::Batch => "http.transaction",
-        Capability::BoundedRead => "consistency.bounded",
-        Capability::FencingToken => "http.write-guarded",
-        Capability::IdempotencyKey => "once",
-        Capability::ListAppend => "http.append",
-        Capability::LocalRead => "consistency.local",
-        Capability::Lock => "http.acquire",
-        Capability::Log => "http.send",
-        Capability::SessionRead => "consistency.session",
-        Capability::Siblings => "http.read-siblings",
-        Capability::Transaction => "http.transaction.condition",
-        Capability::TransactionalAppend => "http.transaction.steps.append",
-        Capability::TransactionalDelete => "http.transaction.steps.delete",
-        same_name => return format!("http.{same_name}"),
+fn request_key(capability: Capability, protocol: &str) -> String {
+    let request = match capability {
+        Capability::BoundedRead => return "consistency.bounded".to_string(),
+        Capability::IdempotencyKey => return "once".to_string(),
+        Capability::LocalRead => return "consistency.local".to_string(),
+        Capability::SessionRead => return "consistency.session".to_string(),
+        Capability::AtomicList => "list",
+        Capability::Batch => "transaction",
+        Capability::FencingToken => "write-guarded",
+        Capability::ListAppend => "append",
+        Capability::Lock | Capability::LockToken => "acquire",
+        Capability::Log => "send",
+        Capability::Siblings => "read-siblings",
+        Capability::Transaction => "transaction.condition",
+        Capability::TransactionalAppend => "transaction.steps.append",
+        Capability::TransactionalDelete => "transaction.steps.delete",
+        same_name => same_name.name(),
     };
-    key.to_string()
+    format!("{protocol}.{request}")
 }

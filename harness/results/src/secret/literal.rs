@@ -134,6 +134,9 @@ fn take_out_of(place: Place<'_>, text: &mut String) {
     }
 
     take_out_of_options(text);
+    if place.key == "resp" {
+        take_out_of_auth(text);
+    }
 
     let in_setting = password_in_setting(place.key, text).filter(|_| place.is_named);
     let ranges = match in_setting {
@@ -164,6 +167,20 @@ fn take_out_of_fields(text: &mut String, is_cookie: bool) {
         if is_password && is_literal(value) {
             text.replace_range(range, &placeholder(&variable_for(name, value)));
         }
+    }
+}
+
+/// Replaces the password in the Redis command `AUTH [USER] PASSWORD`.
+fn take_out_of_auth(command: &mut String) {
+    let is_login = command.get(..5).is_some_and(|name| name.eq_ignore_ascii_case("AUTH "));
+    let Some((start, word)) = command.trim_end().rsplit_once(' ').filter(|_| is_login) else {
+        return;
+    };
+
+    let password = word.trim_matches(['"', '\'']);
+    if is_literal(password) && !names::is_default(password) {
+        let variable = variable_for("auth", password);
+        *command = format!("{start} {}", word.replace(password, &placeholder(&variable)));
     }
 }
 

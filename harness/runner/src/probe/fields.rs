@@ -7,7 +7,7 @@ use splitbrain_targets::description::Response;
 /// is not a JSON object or array has one field, with the empty pointer.
 pub(super) fn pointers(response: &Response) -> Vec<String> {
     let mut found = Vec::new();
-    collect(&response.find(""), String::new(), &mut found);
+    collect(&response.fields(), String::new(), &mut found);
     found.sort_by_key(|pointer| pointer.matches('/').count());
     found
 }

@@ -5,7 +5,7 @@
 //! it, because the same status often also means a timeout, after which the write may still happen.
 
 use serde_json::{Value as Json, json};
-use splitbrain_targets::description::Response;
+use splitbrain_targets::description::{Protocol, Response};
 
 use super::fields;
 
@@ -17,6 +17,13 @@ pub(super) fn matcher(refusals: &[Response], success: &Response) -> Option<Json>
         return None;
     }
 
+    // Only HTTP has statuses of its own.
+    let mut matcher = match first.protocol {
+        Protocol::Http => json!({ "status": first.status }),
+        _ if first.is_success() => json!({}),
+        _ => json!({ "code": first.find("/code") }),
+    };
+
     let mut phrases = Vec::new();
     for pointer in fields::pointers(first).iter().filter(|at| first.find(at).is_string()) {
         phrases.extend(constant_phrases(&fields::text(first, pointer)));
@@ -25,10 +32,13 @@ pub(super) fn matcher(refusals: &[Response], success: &Response) -> Option<Json>
         refusals.iter().all(|other| other.text.contains(phrase)) && !success.text.contains(phrase)
     });
     if let Some(phrase) = phrases.into_iter().max_by_key(String::len) {
-        return Some(json!({ "status": first.status, "text": phrase }));
+        if matcher["code"] != phrase {
+            matcher["text"] = json!(phrase);
+        }
+        return Some(matcher);
     }
 
-    (first.status != success.status).then(|| json!({ "status": first.status }))
+    (first.status != success.status).then_some(matcher)
 }
 
 /// Splits a message at the words that may differ next time, such as `n2` or `10.0.0.2:80`.

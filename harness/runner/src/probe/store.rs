@@ -11,14 +11,11 @@ use anyhow::{Context as _, anyhow};
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_results::secret;
-use splitbrain_targets::Topology;
-use splitbrain_targets::client::connections::Connections;
-use splitbrain_targets::client::exchange::send;
-use splitbrain_targets::client::tls::Tls;
-use splitbrain_targets::description::{Description, Request, Response};
+use splitbrain_targets::description::{Protocol, Request, Response};
 use splitbrain_targets::loading::VALUE_SIZE;
 use splitbrain_targets::template::words;
 use splitbrain_targets::value_size::{LARGE_VALUE, ValueSize};
+use splitbrain_targets::{Target, Topology};
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::{DataDir, Testbed as _};
 use tokio::time::sleep;
@@ -76,9 +73,10 @@ pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<Probed
     let key = if is_compose { "compose" } else { "run" };
 
     let inspected = cluster::with_running(pool, plan, async |run| {
-        let connections = Connections::new(Tls::new(&Description::default())?.into(), TIMEOUT);
         let topology = run.cluster.topology();
-        let store = Store { connections, topology: &topology, nodes: run.cluster.client_nodes() };
+        let key = run.target.description().client.protocol().key();
+        let nodes = run.cluster.client_nodes();
+        let store = Store { target: &run.target, topology: &topology, key, nodes };
         let inspected = store.inspect(pool, target).await;
 
         let is_data_empty = !is_compose && !has_data(&run.cluster).await;
@@ -100,7 +98,9 @@ async fn has_data(cluster: &Cluster) -> bool {
 
 /// A running store.
 struct Store<'a> {
-    connections: Connections,
+    target: &'a Target,
+    /// The target key that has the operations.
+    key: &'static str,
     topology: &'a Topology,
     nodes: Vec<NodeId>,
 }
@@ -141,7 +141,7 @@ impl Store<'_> {
     async fn inspect_value_size(&self, target: &mut Json) -> Option<u32> {
         let mut largest = None;
         for size in VALUE_SIZES {
-            if !self.stores_value(&target["http"], size).await {
+            if !self.stores_value(&target[self.key], size).await {
                 break;
             }
             largest = Some(size);
@@ -165,7 +165,7 @@ impl Store<'_> {
         while Instant::now() < deadline {
             for &node in &self.nodes {
                 let write = self.call_with(node, &requests["write"], &key, &value).await;
-                if !write.is_ok_and(|write| is_2xx(&write)) {
+                if !write.is_ok_and(|write| write.is_success()) {
                     continue;
                 }
 
@@ -197,23 +197,26 @@ impl Store<'_> {
     /// Finds out how to interpret the responses to reads and writes. Returns the leader, if it is
     /// the only node that accepts writes.
     async fn inspect_requests(&self, target: &mut Json) -> Result<Option<NodeId>, Unfinished> {
-        let success = self.write_anywhere(&target["http"]).await?;
-        target["http"]["read"]["value"] = json!(success.value);
+        let success = self.write_anywhere(&target[self.key]).await?;
+        target[self.key]["read"]["value"] = json!(success.value);
 
-        if let Ok(missing) = self.call(success.node, &target["http"]["read"], "splitbrain0").await
+        if let Ok(missing) = self.call(success.node, &target[self.key]["read"], "splitbrain0").await
             && missing.status != 404
             && let Some(matcher) = absence(&missing, &success.value)
         {
-            target["http"]["read"]["absent"] = matcher;
+            target[self.key]["read"]["absent"] = matcher;
         }
 
-        let refusals = self.refusals(&target["http"], &success).await;
+        let refusals = self.refusals(&target[self.key], &success).await;
         if refusals.is_empty() {
             return Ok(None);
         }
         if refusals.iter().all(|refusal| [307, 308].contains(&refusal.status)) {
             target["redirect"] = json!("location");
         } else if let Some(matcher) = followers::matcher(&refusals, &success.response) {
+            if matcher["code"] == "MOVED" {
+                target["redirect"] = json!("/error");
+            }
             target["fails"] = json!([matcher]);
         } else {
             return Ok(None);
@@ -239,7 +242,7 @@ impl Store<'_> {
                     quote(&read)
                 );
 
-                let Some(response) = write.ok().filter(is_2xx) else { continue };
+                let Some(response) = write.ok().filter(Response::is_success) else { continue };
                 key = "read";
                 if let Some(value) = read.ok().as_ref().and_then(find_marker) {
                     return Ok(Success { node, response, value });
@@ -323,29 +326,22 @@ impl Store<'_> {
         key: &str,
         value: &str,
     ) -> anyhow::Result<Response> {
-        let base = format!("http://{}", self.topology.nodes[&node].client);
         let request: Request = splitbrain_config::from_json(request)?;
         let values = |name: &str| match name {
             "key" => Some(json!(key)),
             "value" => Some(json!(value)),
             _ => Some(json!(MARKER)),
         };
-        let client = self.connections.client();
-        let builder = request.build(client, (&base, &Default::default()), &values, TIMEOUT);
-        let built = builder.context("there is no request")?.build()?;
-
-        let response = send(self.connections.route(built, &base, self.topology)).await;
-        response.map_err(|_| anyhow!("{node} did not respond to {}", request.title()))
+        let response = self.target.send(&request, self.topology, node, &values, TIMEOUT).await;
+        response.map_err(|why| anyhow!("{node} did not respond to {}: {why}", request.title()))
     }
-}
-
-fn is_2xx(response: &Response) -> bool {
-    (200..300).contains(&response.status)
 }
 
 /// Returns the pointer to the [`MARKER`] in a response.
 fn find_marker(read: &Response) -> Option<String> {
-    fields::pointers(read).into_iter().find(|at| fields::text(read, at) == MARKER)
+    let mut pointers =
+        fields::pointers(read).into_iter().flat_map(|at| [at.clone(), at + ":base64"]);
+    pointers.find(|at| fields::text(read, at) == MARKER)
 }
 
 /// Returns a matcher for the response to a read of a missing key, unless it simply has no `value`.
@@ -353,7 +349,7 @@ fn absence(missing: &Response, value: &str) -> Option<Json> {
     let has_error = fields::pointers(missing)
         .iter()
         .any(|at| fields::is_named(at, &["err"]) && !fields::text(missing, at).is_empty());
-    if is_2xx(missing) && !has_error && fields::text(missing, value).is_empty() {
+    if missing.is_success() && !has_error && fields::text(missing, value).is_empty() {
         return None;
     }
     followers::matcher(std::slice::from_ref(missing), &Response::new(200, MARKER.to_string()))
@@ -361,11 +357,13 @@ fn absence(missing: &Response, value: &str) -> Option<Json> {
 
 fn quote(response: &anyhow::Result<Response>) -> String {
     match response {
-        Ok(Response { status, text, .. }) => {
+        Ok(Response { protocol, status, text, .. }) => {
             let masked = secret::masked(text);
             let words: Vec<&str> = masked.split_whitespace().collect();
-            format!("{status} `{:.150}`", words.join(" "))
+            let status =
+                if *protocol == Protocol::Http { format!("{status} ") } else { String::new() };
+            format!("{status}`{:.150}`", words.join(" "))
         }
-        Err(_) => "no response".to_string(),
+        Err(why) => format!("no response ({why})"),
     }
 }

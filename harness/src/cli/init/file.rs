@@ -2,6 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use splitbrain_runner::suite;
+use splitbrain_targets::description::Protocol;
 
 /// The target's keys, in the order and the paragraphs in which a person would write them.
 const PARAGRAPHS: [&[&str]; 4] = [
@@ -17,9 +18,39 @@ const PARAGRAPHS: [&[&str]; 4] = [
         "nodes",
         "leaders",
     ],
-    &["status", "leader", "id", "role", "leader-roles", "epoch", "applied", "committed"],
+    &[
+        "status",
+        "leader",
+        "id",
+        "role",
+        "leader-roles",
+        "epoch",
+        "applied",
+        "committed",
+        "lag",
+        "invariants",
+    ],
     &["set"],
-    &["driver", "http", "redirect", "fails"],
+    &[
+        "driver",
+        "can",
+        "proto",
+        "http",
+        "resp",
+        "grpc",
+        "headers",
+        "login",
+        "tls",
+        "consistency",
+        "once",
+        "seen",
+        "ok",
+        "reason",
+        "no-replica",
+        "redirect",
+        "routing",
+        "fails",
+    ],
 ];
 
 const HEADER: &str = "\
@@ -28,18 +59,20 @@ const HEADER: &str = "\
 ";
 
 const CHECK_FAILS: &str = "\
-# Please check: followers sent this response, and did not apply the write. If your store can also
-# send it for a write that may still take effect, narrow it, or you will see false violations.
+# Please check: these responses must mean that a write was not applied. If your store can also send
+# one for a write that may still take effect, narrow it, or you will see false violations.
 ";
 
 const ADD_FAILS: &str = "\
 # List here the responses that mean the store definitely did nothing, such as
-# fails: [{ status: 503, text: not leader }]
 ";
 
 const ADD_OPERATIONS: &str = "\
 # List here what the driver can do besides reads and writes, such as
 # can: [compare-and-set]
+# Faults can aim at the leader if the driver returns each node's status:
+# status: { driver: status }
+# leader: /leader
 ";
 
 /// Returns the file's text.
@@ -49,10 +82,15 @@ pub(super) fn render(target: &Json) -> String {
     paragraphs.retain(|paragraph| !paragraph.is_empty());
 
     let mut body = paragraphs.join("\n");
-    if target["driver"].is_string() {
+    if target["driver"].is_string() && target["can"].is_null() {
         body += ADD_OPERATIONS;
-    } else if target["http"].is_object() && target["fails"].is_null() {
-        body += ADD_FAILS;
+    } else if let Some(protocol) = protocol_of(target).filter(|_| target["fails"].is_null()) {
+        let example = match protocol {
+            Protocol::Http => "status: 503, text: not leader",
+            Protocol::Resp => "code: READONLY",
+            Protocol::Grpc => "code: UNAVAILABLE, text: not leader",
+        };
+        body += &format!("{ADD_FAILS}# fails: [{{ {example} }}]\n");
     }
 
     // Nodes that have not joined each other look the same, so only the user can weaken the guarantee.
@@ -65,15 +103,34 @@ pub(super) fn render(target: &Json) -> String {
     text
 }
 
+/// Returns the protocol of a target's operations, unless a driver sends them.
+pub(super) fn protocol_of(target: &Json) -> Option<Protocol> {
+    Protocol::ALL.into_iter().find(|protocol| target[protocol.key()].is_object())
+}
+
 fn paragraph(target: &Json, keys: &[&str]) -> String {
     let mut text = String::new();
     for &key in keys.iter().filter(|key| !target[**key].is_null()) {
         if key == "fails" {
             text += CHECK_FAILS;
         }
-        text += &suite::write(&json!({ key: target[key] }), &[]);
+        text += &suite::write(&json!({ key: with_short_commands(key, &target[key]) }), &[]);
     }
     text
+}
+
+/// Writes an operation that is only a command as that command.
+fn with_short_commands(key: &str, value: &Json) -> Json {
+    let mut value = value.clone();
+    for request in
+        value.as_object_mut().filter(|_| key == "resp").into_iter().flat_map(|it| it.values_mut())
+    {
+        let command = request["resp"].clone();
+        if [json!({ "resp": command }), json!({ "resp": command, "value": "" })].contains(request) {
+            *request = command;
+        }
+    }
+    value
 }
 
 /// Returns the number of the first line in `text` that has this key.

@@ -5,6 +5,7 @@
 //! something doesn't work, the user still gets the file, and the line to correct.
 
 mod file;
+mod requests;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
@@ -31,6 +32,7 @@ use splitbrain_targets::{embedded, template};
 use splitbrain_testbed::host::compose::guess;
 use splitbrain_testbed::host::compose::project::Project;
 
+use self::requests::{parse_request, protocol_of_shipped};
 use super::arguments::number;
 use super::failure::{CommandResult, Failure};
 use super::pool::with_pool;
@@ -58,21 +60,25 @@ pub(super) struct Args {
     /// Client port inside the containers, or one for each node [default: the one that a service publishes]
     #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "compose")]
     client_port: Vec<u16>,
-    /// Known target whose protocol the nodes speak, instead of --read and --write [default: inferred
-    /// from the image name]
-    #[arg(long, value_name = "TARGET", requires = "compose", conflicts_with_all = ["read", "write", "status"])]
+    /// Known target whose protocol the nodes speak, instead of --read and --write [default with --compose:
+    /// inferred from the image name]
+    #[arg(long, value_name = "TARGET", conflicts_with_all = ["read", "write", "status"])]
     like: Option<String>,
-    /// Request that reads a key, such as 'GET /keys/{key}'
+    /// Request that reads a key: 'GET /keys/{key}' for HTTP, 'GET {key}' for the Redis protocol, or
+    /// 'KV/Get {"key":"{key}"}' for gRPC, with {key:base64} in a field of bytes
     #[arg(long, value_name = "REQUEST")]
     read: Option<String>,
-    /// Request that writes a key, such as 'PUT /keys/{key} {"value":"{value}"}'
+    /// Request that writes a key, such as 'PUT /keys/{key} {"value":"{value}"}' or 'SET {key} {value}'
     #[arg(long, value_name = "REQUEST")]
     write: Option<String>,
-    /// Driver program to use instead of --read and --write, for a store without HTTP. If a .py file does not
+    /// The .proto file with the gRPC services, if the server offers no reflection
+    #[arg(long, value_name = "FILE")]
+    proto: Option<PathBuf>,
+    /// Driver program to use instead of --read and --write, for any other protocol. If a .py file does not
     /// exist, a small working driver is written there, for you to edit
     #[arg(long, value_name = "FILE", conflicts_with_all = ["read", "write", "like"])]
     driver: Option<PathBuf>,
-    /// Request that returns a node's status, such as 'GET /status'
+    /// Request that returns a node's status, such as 'GET /status', 'INFO' or 'Cluster/Status'
     #[arg(long, value_name = "REQUEST")]
     status: Option<String>,
     /// Number of nodes
@@ -120,13 +126,15 @@ pub(super) fn main(args: &Args) -> CommandResult {
                 return Err(failure);
             }
         };
-        let probed = if target["like"].is_null() {
+        let probed = if target["like"].is_null() && args.like.is_none() {
             probe(pool, &plan, &mut target)
         } else {
             Ok(Probed::default())
         };
 
-        print(&describe_findings(&target, probed.as_ref().ok()));
+        if args.like.is_none() {
+            print(&describe_findings(&target, probed.as_ref().ok()));
+        }
         let text = write_suite(&target, args)?;
 
         let checked = probed.and_then(|_| check(pool, &target, args));
@@ -162,7 +170,7 @@ fn check(pool: &Pool, target: &Json, args: &Args) -> Result<(), Unfinished> {
     let plan = plan(target, args).map_err(|failure| anyhow::anyhow!(failure.text));
     let checked = plan.and_then(|plan| try_preflight(pool, &plan));
 
-    let key = ["driver", "http"].into_iter().find(|key| !target[key].is_null());
+    let key = ["driver", "http", "resp", "grpc"].into_iter().find(|key| !target[key].is_null());
     checked.map_err(|error| Unfinished { key: key.unwrap_or("like"), error })
 }
 
@@ -170,6 +178,9 @@ fn check(pool: &Pool, target: &Json, args: &Args) -> Result<(), Unfinished> {
 fn advice(key: &str, text: &str, args: &Args) -> String {
     let file = args.file.display();
     let step = match &args.driver {
+        Some(driver) if key == "driver" && !driver.exists() => {
+            "if the store lacks what this driver needs, give --read and --write instead".to_string()
+        }
         Some(driver) if key == "driver" => {
             format!("edit {} so that it talks to your store", driver.display())
         }
@@ -258,18 +269,31 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
 
     if let Some(driver) = &args.driver {
         target["driver"] = json!(driver_command(driver, args)?);
+    } else if let Some(name) = args.like.as_ref().filter(|_| args.compose.is_none()) {
+        for (key, value) in protocol_of_shipped(name)?.as_object().into_iter().flatten() {
+            target[key] = value.clone();
+        }
     } else if target.get("like").is_none() {
-        let like = if args.compose.is_some() { ", or --like for a store that we ship" } else { "" };
-        let protocol = &format!(
-            "--read and --write for a store with an HTTP API, or --driver for any other{like}"
-        );
-        let read = or_prompt(&args.read, protocol, "Request that reads a key", "GET /keys/{key}")?;
+        let flags = "--read and --write, --like for a protocol that we ship, or --driver";
+        let read = or_prompt(&args.read, flags, "Request that reads a key", "GET /keys/{key}")?;
         let example = r#"PUT /keys/{key} {"value":"{value}"}"#;
         let write = or_prompt(&args.write, "--write", "Request that writes a key", example)?;
-        target["http"] = json!({ "read": parse_request(&read)?, "write": parse_request(&write)? });
+
+        let (protocol, read) = parse_request(&read)?;
+        let (other, write) = parse_request(&write)?;
+        if other != protocol {
+            let message =
+                format!("--read is in {}, but --write is in {}", protocol.key(), other.key());
+            return Err(Failure::usage(Diagnostic::new(message, "an HTTP path begins with `/`")));
+        }
+        target[protocol.key()] = json!({ "read": read, "write": write });
+    }
+
+    if let Some(proto) = &args.proto {
+        target["proto"] = json!(Path::new(".").join(path_in_suite(proto, args)?));
     }
     if let Some(status) = &args.status {
-        target["status"] = parse_request(status)?;
+        target["status"] = parse_request(status)?.1;
     }
     Ok(target)
 }
@@ -314,9 +338,11 @@ fn describe_findings(target: &Json, probed: Option<&Probed>) -> String {
         );
     }
 
-    let read = &target["http"]["read"];
+    let read = &target[file::protocol_of(target).unwrap_or_default().key()]["read"];
     let Some(value) = read.get("value").or(target.get("driver")) else { return text };
-    if read.is_object() {
+    if read.is_object() && value == "" {
+        add("value", "the whole response to a read");
+    } else if read.is_object() {
         add("value", &format!("at {value} in the response to a read"));
     }
     if let Some(probed) = probed.filter(|_| read.is_object()) {
@@ -477,62 +503,5 @@ fn or_prompt(
     match line.trim() {
         "" => Err(Failure::usage("no input was given")),
         line => Ok(line.to_string()),
-    }
-}
-
-/// Parses `METHOD PATH [BODY]` into a request for the target description.
-fn parse_request(line: &str) -> Result<Json, Failure> {
-    let (method, rest) = first_word(line);
-    let (path, body) = first_word(rest);
-    let method = method.to_uppercase();
-    if path.is_empty() || !["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method.as_str()) {
-        let problem = format!("expected a request such as `GET /keys/{{key}}`, got `{line}`");
-        return Err(Failure::usage(problem));
-    }
-
-    let mut request = json!({ method: path });
-    match serde_json::from_str::<Json>(body) {
-        // A map is easier to edit than text. But a string would lose its quotes, and a float its digits.
-        Ok(json) if !json.is_string() && !json.is_null() && !has_float(&json) => {
-            request["body"] = json;
-        }
-        Ok(_) => {
-            request["body"] = json!(body);
-            request["headers"] = json!({ "content-type": "application/json" });
-        }
-        Err(_) if body.is_empty() => {}
-        Err(_) => request["body"] = json!(body),
-    }
-    Ok(request)
-}
-
-/// Splits a text into its first word and the rest.
-fn first_word(text: &str) -> (&str, &str) {
-    let text = text.trim();
-    let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-    (word, rest.trim_start())
-}
-
-fn has_float(json: &Json) -> bool {
-    match json {
-        Json::Array(items) => items.iter().any(has_float),
-        Json::Object(map) => map.values().any(has_float),
-        other => other.is_f64(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_body_is_sent_as_it_was_typed() {
-        let body = |line| parse_request(line).ok().unwrap()["body"].clone();
-
-        assert_eq!(body(r#"POST /read "{key}""#), r#""{key}""#);
-        assert_eq!(body(r#"PUT /a {"v": 3.10}"#), r#"{"v": 3.10}"#);
-        assert_eq!(body("put  /a  {value}"), "{value}");
-        assert_eq!(body(r#"PUT /a {"v": "{value}"}"#), json!({ "v": "{value}" }));
-        assert_eq!(body("GET /a"), Json::Null);
     }
 }

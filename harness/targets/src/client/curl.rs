@@ -4,7 +4,7 @@ use crate::description::Description;
 
 /// Returns the arguments for a `curl` command that sends this request; `None` if a header is not
 /// text. `is_for_node` says whether the request goes to one of the target's nodes.
-pub(crate) fn words(
+pub(super) fn words(
     request: &reqwest::Request,
     description: &Description,
     is_for_node: bool,

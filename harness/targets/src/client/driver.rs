@@ -1,4 +1,4 @@
-//! The client for stores without an HTTP API, which sends its operations through a [`Driver`].
+//! The client for stores with a protocol of their own, which sends its operations through a [`Driver`].
 //!
 //! docs/reference/drivers.md defines the protocol. If a response violates it, we blame the driver
 //! and record the outcome as unknown. We hold the store responsible for the contents of a

@@ -1,4 +1,4 @@
-//! Sends one HTTP request and reads its response, for both clients and probes.
+//! Sends one HTTP request and reads its response.
 
 use std::error::Error;
 use std::io;
@@ -7,29 +7,25 @@ use reqwest::header::{CONNECTION, TRANSFER_ENCODING};
 use reqwest::{RequestBuilder, Version};
 use splitbrain_history::operation::{Outcome, Reason};
 
-use super::advice::{TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
+use super::advice::{NOT_HTTP, TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
 use super::answer::malformed;
 use super::body::{Body, undecodable};
 use crate::description::Response;
 
 /// Sends a request and reads the whole response.
-///
-/// # Errors
-///
-/// An unknown outcome if there was no response. Behind a proxy, even a refused connection proves
-/// nothing, so the caller asks the proxy whether the request was sent.
-pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
+pub(super) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
 
     let status = response.status().as_u16();
     // RFC 9112, section 6.3.
-    let is_close_delimited =
-        response.content_length().is_none() && !response.headers().contains_key(TRANSFER_ENCODING);
+    let is_close_delimited = response.version() < Version::HTTP_2
+        && response.content_length().is_none()
+        && !response.headers().contains_key(TRANSFER_ENCODING);
     let headers = std::mem::take(response.headers_mut());
     let closes = headers
         .get(CONNECTION)
         .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"));
-    let is_kept_alive = response.version() == Version::HTTP_11 && !closes;
+    let is_kept_alive = response.version() >= Version::HTTP_11 && !closes;
     let url = Some(response.url().clone());
 
     let mut body = Body::new(&headers);
@@ -46,11 +42,7 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     }
     if body.is_unfinished() {
         let is_lost = is_close_delimited || !is_kept_alive;
-        return Err(if is_lost {
-            Outcome::Info(Reason::new("connection-lost"))
-        } else {
-            undecodable()
-        });
+        return Err(if is_lost { connection_lost() } else { undecodable() });
     }
 
     Ok(Response { is_close_delimited, headers, url, ..Response::new(status, body.into_text()) })
@@ -67,28 +59,34 @@ pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
         return invalid_request();
     }
 
-    let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
-    match causes.clone().find_map(|cause| cause.downcast_ref()) {
-        // rustls has no words for these. The usual one is a server that shows a CA's certificate.
-        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_))) => {
-            return Outcome::Fail(Reason::new(format!(
-                "{UNTRUSTED_CERTIFICATE}: self-signed or unusable"
-            )));
-        }
-        Some(rustls::Error::InvalidCertificate(why)) => {
-            return Outcome::Fail(Reason::new(format!("{UNTRUSTED_CERTIFICATE}: {why}")));
-        }
-        Some(why) if error.is_connect() => {
-            return Outcome::Info(Reason::new(format!("{TLS_HANDSHAKE}: {why}")));
-        }
-        _ => {}
-    }
-    if let Some(cause) = causes.find(|cause| is_protocol_error(error, *cause)) {
-        return malformed(&format!("bytes that are not HTTP ({cause})"));
+    if let Some(outcome) = tls_failure(error, error.is_connect()) {
+        return outcome;
     }
 
-    let reason = if error.is_timeout() { "timeout" } else { "connection-lost" };
-    Outcome::Info(Reason::new(reason))
+    let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
+    if let Some(cause) = causes.find(|cause| is_protocol_error(error, *cause)) {
+        return malformed(&format!("{NOT_HTTP} ({cause})"));
+    }
+    if error.is_timeout() { Outcome::Info(Reason::new("timeout")) } else { connection_lost() }
+}
+
+pub(super) fn connection_lost() -> Outcome {
+    Outcome::Info(Reason::new("connection-lost"))
+}
+
+/// Returns the outcome for an error that TLS caused. `is_handshake` says whether we were still connecting.
+pub(super) fn tls_failure(error: &(dyn Error + 'static), is_handshake: bool) -> Option<Outcome> {
+    let mut causes = std::iter::successors(Some(error), |cause| inner(*cause));
+    let untrusted = |why| Outcome::Fail(Reason::new(format!("{UNTRUSTED_CERTIFICATE}: {why}")));
+
+    match causes.find_map(|cause| cause.downcast_ref())? {
+        // rustls has no words for these. The usual one is a server that shows a CA's certificate.
+        rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_)) => {
+            Some(untrusted("self-signed or unusable".to_string()))
+        }
+        rustls::Error::InvalidCertificate(why) => Some(untrusted(why.to_string())),
+        why => is_handshake.then(|| Outcome::Info(Reason::new(format!("{TLS_HANDSHAKE}: {why}")))),
+    }
 }
 
 /// Returns an error's cause. The `source` of an I/O error would skip the error that it wraps.
@@ -117,14 +115,12 @@ mod tests {
 
     use super::*;
     use crate::client::body::BODY_MAX;
-    use crate::client::connections::Connections;
-    use crate::client::tls::Tls;
+    use crate::client::connections::Protocols;
     use crate::description::Description;
 
     async fn error_of_get(url: &str) -> Outcome {
-        let tls = Tls::new(&Description::default()).unwrap();
-        let connections = Connections::new(tls.into(), Duration::from_secs(60));
-        send(connections.client().get(url)).await.map(drop).unwrap_err()
+        let client = Protocols::new(&Description::default()).unwrap().builder;
+        send(client.get(url).timeout(Duration::from_secs(60))).await.map(drop).unwrap_err()
     }
 
     #[tokio::test]

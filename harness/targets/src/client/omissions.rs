@@ -1,4 +1,4 @@
-//! Finds operation arguments that a target's HTTP request doesn't send to the store.
+//! Finds operation arguments that a target's request doesn't send to the store.
 //!
 //! A store can't honor what we never tell it. For example, if the `compare-and-set` request has
 //! neither `{expect}` nor `{version}`, the store doesn't know what to compare with, and we would
@@ -10,7 +10,7 @@ use splitbrain_history::operation::{Consistency, Op, OpKind, queue};
 use splitbrain_record::Leaders;
 use splitbrain_workloads::WorkloadSpec;
 
-use super::http::request_of;
+use super::requests::request_of;
 use crate::description::Description;
 use crate::description::request::Request;
 use crate::template;
@@ -51,7 +51,7 @@ pub fn find(description: &Description, workload: &WorkloadSpec, nodes: u16) -> B
     needs.sort_unstable();
     needs.dedup();
     needs.retain(|(kind, need)| {
-        let request = description.client.http.get(kind);
+        let request = description.client.requests().get(kind);
         request
             .is_some_and(|request| lacks(description, request, need) && !selects_by(request, need))
     });
@@ -95,7 +95,7 @@ fn arguments_of(description: &Description, kind: OpKind) -> &'static [Need] {
 
 /// Returns whether the store's locks have named holders. Some stores have only tokens.
 fn has_holders(description: &Description) -> bool {
-    let mut requests = description.client.http.values();
+    let mut requests = description.client.requests().values();
     requests.any(|request| request.holder.is_some() || request.names().contains(&"holder"))
 }
 

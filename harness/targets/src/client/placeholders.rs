@@ -1,4 +1,4 @@
-//! Supplies the placeholder values in a client's HTTP request, such as `{key}` and `{timeout-ms}`.
+//! Supplies the placeholder values in a client's request, such as `{key}` and `{timeout-ms}`.
 //!
 //! For example, for a compare-and-set of `r0` from 3 to 4, `{key}` is `r0`, `{expect}` is `3` and
 //! `{value}` is `4`.
@@ -6,14 +6,16 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value as Json, json};
-use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, Value, lock};
+use splitbrain_history::operation::{Condition, Consistency, Key, Op, Step, Value};
 
-use super::http::{HttpClient, request_of};
+use super::locks::holder_name;
 use super::pages::Page;
-use crate::template;
+use super::requests::{RequestClient, request_of};
+use crate::description::Request;
+use crate::template::{self, words};
 use crate::value_size::{self, ValueSize};
 
-impl HttpClient {
+impl RequestClient {
     /// Returns the value for the placeholder `name` in `op`'s request, or `None` if it has no
     /// value. `version` is the version that we read before a compare-and-set, and `until` is the
     /// operation's deadline.
@@ -61,14 +63,14 @@ impl HttpClient {
                 "" => Some(Json::Null),
                 context => text(&context),
             },
-            (
-                "holder",
-                Op::Acquire { holder, .. } | Op::Renew { holder, .. } | Op::Release { holder, .. },
-            ) => text(&lock::holder_name(*holder)),
+            ("holder", Op::Acquire { holder, .. }) => text(&holder_name(*holder, self.last.label)),
+            ("holder", Op::Renew { holder, token, .. } | Op::Release { holder, token, .. }) => {
+                text(&holder_name(*holder, Some(*token)))
+            }
             ("from", Op::Watch { from, .. } | Op::Poll { from, .. }) => text(from),
             ("wait-ms", Op::Watch { wait_ms, .. }) => text(wait_ms),
-            ("ttl-ms", Op::Acquire { ttl_ms, .. }) => text(ttl_ms),
-            ("ttl-s", Op::Acquire { ttl_ms, .. }) => text(&ttl_ms.div_ceil(1000)),
+            ("ttl-ms", op) => text(&self.time_to_live(op)?),
+            ("ttl-s", op) => text(&self.time_to_live(op)?.div_ceil(1000)),
             // With as many digits as the highest token, text order is numeric order.
             ("padded-token", Op::WriteGuarded { token, .. }) => text(&format!("{:020}", token.0)),
             ("prepared", _) if !version.is_null() => Some(version.clone()),
@@ -93,12 +95,20 @@ impl HttpClient {
         }
     }
 
+    /// Returns a lock's time to live in milliseconds. A renewal repeats the acquire's.
+    fn time_to_live(&self, op: &Op) -> Option<u32> {
+        match op {
+            Op::Acquire { ttl_ms, .. } => Some(*ttl_ms),
+            other => self.topology.lock_times.lock().get(other.key()).copied(),
+        }
+    }
+
     /// Formats a key's value, padded as the `value-size` setting asks.
     fn padded(&self, value: Value) -> String {
         ValueSize::from_settings(&self.settings).pad(value)
     }
 
-    /// Like [`HttpClient::padded`], for one of several values under a key.
+    /// Like [`RequestClient::padded`], for one of several values under a key.
     fn padded_element(&self, value: Value) -> String {
         ValueSize::from_settings(&self.settings).pad_element(value)
     }
@@ -157,7 +167,7 @@ impl HttpClient {
                 Some(_) => request.condition.as_ref()?,
                 None => request.missing.as_ref().or(request.condition.as_ref())?,
             };
-            list.push(self.expand_item(form, key, value.map(|value| self.padded(value))));
+            list.push(self.expand_item(request, form, key, value.map(|value| self.padded(value))));
         }
         Some(Json::Array(list))
     }
@@ -176,19 +186,28 @@ impl HttpClient {
                 Step::Increment(_, by) => ("increment", Some(by.to_string())),
                 Step::Append(_, value) => ("append", Some(self.padded_element(*value))),
             };
-            list.push(self.expand_item(request.steps.get(kind)?, step.key(), value));
+            list.push(self.expand_item(request, request.steps.get(kind)?, step.key(), value));
         }
         Some(Json::Array(list))
     }
 
     /// Expands the template for one transaction condition or step.
-    fn expand_item(&self, form: &Json, key: &Key, value: Option<String>) -> Json {
+    fn expand_item(
+        &self,
+        request: &Request,
+        form: &Json,
+        key: &Key,
+        value: Option<String>,
+    ) -> Json {
         let values = |name: &str| match name {
             "key" => Some(json!(key.to_string())),
             "value" | "by" => Some(value.as_ref().map_or(Json::Null, |value| json!(value))),
             _ => self.constant(name),
         };
-        template::json(form, &values)
+        match form.as_str().filter(|_| !request.resp.is_empty()) {
+            Some(command) => template::json(&words::split(command).into(), &values),
+            None => template::json(form, &values),
+        }
     }
 }
 

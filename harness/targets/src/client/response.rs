@@ -1,4 +1,4 @@
-//! Interprets an HTTP response using the target's matchers and pointers. We decide whether the
+//! Interprets a response using the target's matchers and pointers. We decide whether the
 //! operation succeeded, failed or has an unknown outcome, and extract the fields for its
 //! [`Answer`].
 //!
@@ -14,15 +14,17 @@ use splitbrain_results::secret;
 use super::answer::{Answer, malformed, one_line};
 use super::body::too_large;
 use super::conflicts::CONFLICT;
-use super::http::HttpClient;
+use super::requests::RequestClient;
 use crate::description::request::{ACCEPTED, NO_CONTENT};
-use crate::description::{REDIRECT_BY_LOCATION, Request, Response, ResponseCheck, pointer};
+use crate::description::{
+    Protocol, REDIRECT_BY_LOCATION, Request, Response, ResponseCheck, pointer,
+};
 use crate::template;
 
 /// The longest error message that we turn into a code.
 const CODE_MAX: usize = 40;
 
-impl HttpClient {
+impl RequestClient {
     /// Extracts a response's fields. If the response is unsuccessful or malformed, the error is the
     /// operation's outcome.
     pub(super) fn fields(
@@ -44,7 +46,7 @@ impl HttpClient {
     /// after that.
     pub(super) fn ends_watch(&self, request: &Request, op: &Op, document: &Response) -> bool {
         let Ok(answer) = self.fields(request, op, document) else { return true };
-        answer.compacted.is_some_and(|revision| !revision.is_null())
+        answer.compacted.as_ref().is_some_and(super::stream::is_revision)
     }
 
     /// Returns whether a response that has no result of its own, such as a login's, is a success.
@@ -70,7 +72,7 @@ impl HttpClient {
 
 /// A response, together with its request.
 struct ResponseReader<'a> {
-    client: &'a HttpClient,
+    client: &'a RequestClient,
     request: &'a Request,
     op: &'a Op,
     response: &'a Response,
@@ -290,10 +292,13 @@ impl ResponseReader<'_> {
             return Err(malformed(&response.text));
         }
 
+        let is_list = matches!(kind, OpKind::List | OpKind::ReadList);
+        let whole_list =
+            || (is_list && response.protocol == Protocol::Resp).then(|| response.find(""));
         Ok(Answer {
             done: Some((!is_refused && request.done.holds(response)).into()),
             value,
-            values: self.field(&request.values),
+            values: self.field(&request.values).or_else(whole_list),
             context: self.field(&request.context),
             token: self.field(&request.token),
             holder: self.field(&request.holder),
@@ -347,6 +352,14 @@ impl ResponseReader<'_> {
         let response = self.response;
         if response.status == reqwest::StatusCode::TOO_MANY_REQUESTS {
             return Reason::new(Reason::RATE_LIMITED);
+        }
+
+        if response.protocol != Protocol::Http {
+            let error = response.find("/error");
+            return Reason::new(format!(
+                "error: {}",
+                one_line(error.as_str().unwrap_or(&response.text))
+            ));
         }
 
         let field = match &self.client.description.client.reason {

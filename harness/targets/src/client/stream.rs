@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use reqwest::RequestBuilder;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
@@ -18,37 +19,63 @@ use super::body::{BODY_MAX, Body};
 use super::exchange::indefinite;
 use crate::description::Response;
 use crate::description::request::NO_CONTENT;
+use crate::template;
 
 /// How much of a stream we read. A watch that lasts a whole test must leave room for other responses.
 const STREAM_MAX: usize = BODY_MAX / 4;
 
-/// Sends a watch request, whose response is a possibly endless stream of JSON documents. We read
-/// until the stream ends, until a document `is_last`, or for `wait` after its first document. If the
-/// stream breaks or grows too long, the documents received so far are still a valid response.
+/// When to stop reading a stream.
+#[derive(Clone, Copy)]
+pub(crate) struct Watch<'a> {
+    /// How long we go on after the first document.
+    pub(super) wait: Duration,
+    pub(super) is_last: &'a (dyn Fn(&Response) -> bool + Sync),
+}
+
+/// The text of a stream's documents, in pieces.
+pub(super) trait Chunks {
+    /// Returns `None` at the end. If the future is dropped, nothing is lost.
+    async fn next(&mut self) -> Result<Option<Bytes>, Outcome>;
+}
+
+impl Chunks for reqwest::Response {
+    async fn next(&mut self) -> Result<Option<Bytes>, Outcome> {
+        self.chunk().await.map_err(|error| indefinite(&error))
+    }
+}
+
+/// Sends a watch request over HTTP, and reads its response as [`receive`] does.
+pub(super) async fn receive_http(
+    request: RequestBuilder,
+    watch: Watch<'_>,
+) -> Result<Response, Outcome> {
+    let mut response = request.send().await.map_err(|error| indefinite(&error))?;
+    let headers = std::mem::take(response.headers_mut());
+    let head = Response { headers, ..Response::new(response.status().as_u16(), String::new()) };
+    if head.status == NO_CONTENT { Ok(head) } else { receive(head, response, watch).await }
+}
+
+/// Reads the body after `head`, which is a possibly endless stream of JSON documents. We read until the
+/// stream or the `watch` ends. If the stream breaks or grows too long, the documents received so far are
+/// still a valid response.
 ///
 /// # Errors
 ///
 /// An unknown outcome if the stream broke before its first document.
 pub(super) async fn receive(
-    request: RequestBuilder,
-    wait: Duration,
-    is_last: impl Fn(&Response) -> bool,
+    head: Response,
+    mut chunks: impl Chunks,
+    Watch { wait, is_last }: Watch<'_>,
 ) -> Result<Response, Outcome> {
-    let mut response = request.send().await.map_err(|error| indefinite(&error))?;
-    let headers = std::mem::take(response.headers_mut());
-    if response.status() == NO_CONTENT {
-        return Ok(Response { headers, ..Response::new(NO_CONTENT, String::new()) });
-    }
-
-    let mut body = Body::new(&headers);
+    let mut body = Body::new(&head.headers);
     // How many leading bytes of the body form complete documents; 0 until the first one arrives.
     let mut complete_length = 0;
     let mut deadline = None;
     loop {
         // Treat the deadline like the end of the body, which is `Ok(None)`.
         let chunk = match deadline {
-            Some(deadline) => timeout_at(deadline, response.chunk()).await.unwrap_or(Ok(None)),
-            None => response.chunk().await,
+            Some(deadline) => timeout_at(deadline, chunks.next()).await.unwrap_or(Ok(None)),
+            None => chunks.next().await,
         };
         match chunk {
             Ok(Some(chunk)) => match body.extend(&chunk) {
@@ -56,14 +83,13 @@ pub(super) async fn receive(
                 Err(outcome) if complete_length == 0 => return Err(outcome),
                 Err(_) => break,
             },
-            Err(error) if complete_length == 0 => return Err(indefinite(&error)),
+            Err(outcome) if complete_length == 0 => return Err(outcome),
             Ok(None) | Err(_) => break,
         }
 
-        let status = response.status().as_u16();
         let (documents, length) = complete_documents(&body.bytes[complete_length..]);
         let has_ended =
-            documents.into_iter().any(|document| is_last(&Response::new(status, document)));
+            documents.into_iter().any(|document| is_last(&Response::new(head.status, document)));
         complete_length += length;
         if has_ended || complete_length > STREAM_MAX {
             break;
@@ -75,14 +101,15 @@ pub(super) async fn receive(
 
     // A broken connection can look like a body that ended normally. So we drop a truncated last
     // document, and treat a successful response without any complete document as a lost connection.
-    if is_unfinished_json(&body.bytes[complete_length..]) && response.status().is_success() {
+    if is_unfinished_json(&body.bytes[complete_length..]) && head.is_success() {
         if complete_length == 0 {
             return Err(Outcome::Info(Reason::new("connection-lost")));
         }
         body.bytes.truncate(complete_length);
     }
 
-    Ok(Response { headers, ..Response::new(response.status().as_u16(), body.into_text()) })
+    let Response { protocol, status, headers, .. } = head;
+    Ok(Response { protocol, headers, ..Response::new(status, body.into_text()) })
 }
 
 /// Returns the complete JSON documents at the start of `bytes`, and how many bytes they take.
@@ -100,6 +127,11 @@ fn complete_documents(bytes: &[u8]) -> (Vec<String>, usize) {
 /// Returns whether `bytes` is blank, or an incomplete JSON document such as `{"a`.
 fn is_unfinished_json(bytes: &[u8]) -> bool {
     serde_json::from_slice::<IgnoredAny>(bytes).is_err_and(|error| error.is_eof())
+}
+
+/// Some stores send 0 for a revision that is not set.
+pub(super) fn is_revision(revision: &Json) -> bool {
+    !["", "0"].contains(&template::plain(revision).as_str())
 }
 
 /// Merges the events from all JSON documents in a watch response into one `Answer`. `fields` reads
@@ -134,11 +166,7 @@ pub(super) fn events(
             _ => return Ok(answer),
         }
         // A document may name the oldest revision that can still be watched. We keep the last one.
-        if let Some(revision) = answer.compacted
-            && !revision.is_null()
-        {
-            compacted = Some(revision);
-        }
+        compacted = answer.compacted.filter(is_revision).or(compacted);
     }
     Ok(Answer { events: Some(Json::Array(events)), compacted, ..Answer::default() })
 }
@@ -149,8 +177,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::client::connections::Connections;
-    use crate::client::tls::Tls;
+    use crate::client::connections::Protocols;
     use crate::description::Description;
 
     /// Returns what we receive from a server that sends `raw`. If `breaks` is set, the server then
@@ -168,10 +195,9 @@ mod tests {
             socket.write_all(raw.as_bytes()).await.unwrap();
             (!breaks).then_some(socket)
         });
-        let tls = Tls::new(&Description::default()).unwrap();
-        let connections = Connections::new(tls.into(), Duration::from_secs(60));
-        let is_last = |document: &Response| !document.find("/last").is_null();
-        let response = receive(connections.client().get(url), wait, is_last).await;
+        let client = Protocols::new(&Description::default()).unwrap().builder;
+        let is_last = &|document: &Response| !document.find("/last").is_null();
+        let response = receive_http(client.get(url), Watch { wait, is_last }).await;
         drop(server);
         response
     }

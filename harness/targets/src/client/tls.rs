@@ -15,10 +15,10 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use crate::description::Description;
+use crate::description::{Description, HostPort};
 
 /// A target's TLS settings.
-pub struct Tls {
+pub(super) struct Tls {
     /// For the target's nodes.
     pub(super) nodes: ClientConfig,
     /// For a request whose URL names another server.
@@ -27,7 +27,7 @@ pub struct Tls {
 
 impl Tls {
     /// Reads a target's certificates.
-    pub fn new(description: &Description) -> anyhow::Result<Tls> {
+    pub(super) fn new(description: &Description) -> anyhow::Result<Tls> {
         let node_identity = if description.is_external() {
             Identity::AnyOf(node_names(description)?)
         } else {
@@ -50,8 +50,12 @@ fn node_names(description: &Description) -> anyhow::Result<Vec<ServerName<'stati
         );
     }
 
-    let addresses = description.external.addresses.iter();
-    names.extend(addresses.map(|address| ServerName::from(address.ip())));
+    for address in &description.external.addresses {
+        names.push(match address {
+            HostPort::Address(address) => address.ip().into(),
+            HostPort::Named(name, _) => name.clone().try_into()?,
+        });
+    }
     Ok(names)
 }
 
@@ -80,7 +84,6 @@ fn configuration(description: &Description, identity: Identity) -> anyhow::Resul
         }
     };
 
-    configuration.alpn_protocols = vec![b"http/1.1".to_vec()];
     // All clients share this configuration, but must not share a session.
     configuration.resumption = Resumption::disabled();
     Ok(configuration)

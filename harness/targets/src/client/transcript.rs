@@ -8,7 +8,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, ETAG, HeaderName, LIN
 use splitbrain_record::{Exchange, units};
 use splitbrain_results::secret;
 
-use crate::description::{ClientSpec, Response};
+use crate::description::{ClientSpec, Protocol, Response};
 
 /// How many exchanges we keep for one operation. Redirects and pages make several.
 const EXCHANGES_MAX: usize = 3;
@@ -63,6 +63,10 @@ pub(super) fn request_text(request: &reqwest::Request, spec: &ClientSpec) -> Str
 
 /// Formats a response: `200 [etag: "4"] {"value":"7"}`.
 pub(super) fn response_text(response: &Response) -> String {
+    if response.protocol != Protocol::Http {
+        return abridged(&response.text);
+    }
+
     let mut text = response.status.to_string();
     for name in [ETAG, LINK, LOCATION] {
         text.extend(response.header(name.as_str()).map(|value| format!(" [{name}: {value}]")));

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use splitbrain_config::Either;
 use splitbrain_history::operation::{Capability, OpKind};
 
 use super::conformance::Configuration;
 use super::request::{Request, ResponseCheck};
+use super::response::Protocol;
 use crate::template;
 
 /// How clients send operations and read the responses.
@@ -18,16 +20,27 @@ pub struct ClientSpec {
     /// The HTTP request for each operation. `read` and `write` are required, unless there is a
     /// `driver`.
     pub http: BTreeMap<OpKind, Request>,
-    /// Headers sent with every request.
+    /// Instead of `http`: the command in the Redis protocol for each operation, such as `GET {key}`, or a
+    /// request with `resp`.
+    #[serde(deserialize_with = "super::request::resp_operations")]
+    #[schemars(with = "BTreeMap<OpKind, Either<String, Request>>")]
+    pub resp: BTreeMap<OpKind, Request>,
+    /// Instead of `http`: the gRPC request for each operation, with `call` and `body`.
+    pub grpc: BTreeMap<OpKind, Request>,
+    /// The `.proto` file with the gRPC services. Without it, the server must offer reflection.
+    pub proto: Option<String>,
+    /// Headers, or gRPC metadata, sent with every request.
     pub headers: BTreeMap<String, String>,
-    /// The request that each client sends first. Its `value` becomes `{login}`.
+    /// The request that each client sends first. Its `value` becomes `{login}`. With `resp`, it begins
+    /// every connection.
     pub login: Option<Request>,
     /// Whether clients use TLS. They verify the certificate of every server that Splitbrain did not
     /// start.
     pub tls: bool,
     /// A PEM file with certificates to trust in addition to the system's: an issuer's, or a server's own.
     pub ca_certificate: Option<String>,
-    /// The host names in an external cluster's certificates, if those lack the nodes' `addresses`.
+    /// The host names that clients ask for, and accept in certificates: one for all nodes, or one for
+    /// each. By default, the names in `addresses`.
     pub server_names: Vec<String>,
     /// A PEM file with the client certificate and its key.
     pub certificate: Option<String>,
@@ -55,7 +68,7 @@ pub struct ClientSpec {
     /// Whether each run's keys get a unique prefix. On by default with `compose`, `addresses` and
     /// `urls`.
     pub key_prefix: Option<bool>,
-    /// The command line for a driver, which executes the operations and replaces `http`; see
+    /// The command line for a driver, which executes the operations and replaces the requests; see
     /// docs/guides/drivers.md.
     pub driver: Option<String>,
     /// The driver's capabilities in addition to reads and writes.
@@ -65,10 +78,32 @@ pub struct ClientSpec {
 }
 
 impl ClientSpec {
+    /// Returns the request for each operation, whatever their protocol.
+    pub fn requests(&self) -> &BTreeMap<OpKind, Request> {
+        match self.protocol() {
+            Protocol::Http => &self.http,
+            Protocol::Resp => &self.resp,
+            Protocol::Grpc => &self.grpc,
+        }
+    }
+
+    /// Returns the protocol of the operations.
+    pub fn protocol(&self) -> Protocol {
+        if !self.resp.is_empty() {
+            Protocol::Resp
+        } else if !self.grpc.is_empty() {
+            Protocol::Grpc
+        } else {
+            Protocol::Http
+        }
+    }
+
     /// Returns whether any request carries the token from `login`.
     pub(crate) fn sends_login(&self) -> bool {
         let in_headers = self.headers.values().flat_map(|header| template::names(header));
-        in_headers.chain(self.http.values().flat_map(Request::names)).any(|name| name == "login")
+        in_headers
+            .chain(self.requests().values().flat_map(Request::names))
+            .any(|name| name == "login")
     }
 }
 

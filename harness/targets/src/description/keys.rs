@@ -41,9 +41,9 @@ pub const WORKLOAD: Scope = Scope::Node(&["scratch"]);
 /// The scope for the user's checks.
 pub const CHECK: Scope = Scope::Node(&["run"]);
 
-/// Returns whether this request key holds something that we send over HTTP.
+/// Returns whether this request key holds something that we send to the store.
 fn is_sent(key: &str) -> bool {
-    ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
+    ["GET", "POST", "PUT", "PATCH", "DELETE", "resp", "headers", "body", "form"].contains(&key)
 }
 
 /// Returns the scope for the string at `path` in a target description, which decides the
@@ -83,8 +83,12 @@ pub fn scope(path: &[&str]) -> Scope {
         | ["tasks", _, "steps", _, key, ..]
         | ["tasks", _, "observe", key, ..]
         | ["kinds", _, "ready" | "status", key, ..] => scope_in_node_request(key, &["timeout-ms"]),
-        ["http", kind, "create" | "prepare", key, ..] | ["http", kind, key, ..] => {
+        ["http" | "resp" | "grpc", kind, "create" | "prepare", key, ..]
+        | ["http" | "resp" | "grpc", kind, key, ..] => {
             scope_in_client_request(key, serde_json::from_value(Json::from(*kind)).ok())
+        }
+        ["resp", kind] => {
+            scope_in_client_request("resp", serde_json::from_value(Json::from(*kind)).ok())
         }
         ["login", key, ..] => scope_in_client_request(key, None),
         ["headers", _] => Scope::Client(None),

@@ -18,6 +18,8 @@ fn merge_at(path: &[&str], value: &mut Json, patch: &Json) {
         (_, Json::Object(patch)) => merge_map(path, value, patch),
         // A setting's short form only changes its default.
         (["set", _], default) => merge_at(path, value, &json!({ "default": default })),
+        // A command's short form keeps the matchers.
+        (["resp", _], Json::String(_)) => merge_at(path, value, &json!({ "resp": patch })),
         _ => *value = patch.clone(),
     }
 }
@@ -29,9 +31,14 @@ fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
     }
     let map = value.as_object_mut().expect("it was made a map");
 
-    let alternatives = alternatives(path);
-    if alternatives.iter().any(|key| patch.get(*key).is_some_and(|given| !given.is_null())) {
-        map.retain(|key, _| !alternatives.contains(&key.as_str()));
+    for group in alternatives(path) {
+        let given: Vec<_> =
+            group.iter().filter(|key| patch.get(**key).is_some_and(|it| !it.is_null())).collect();
+        if !given.is_empty() {
+            // Operations in the same protocol are merged, like any other map.
+            let stays = |key: &str| *group == PROTOCOLS && given.contains(&&key);
+            map.retain(|key, _| !group.contains(&key.as_str()) || stays(key));
+        }
     }
 
     for (key, patch) in patch {
@@ -45,15 +52,17 @@ fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
     }
 }
 
-/// Returns the mutually exclusive keys in the map at `path`.
-fn alternatives(path: &[&str]) -> &'static [&'static str] {
+const PROTOCOLS: &[&str] = &["http", "resp", "grpc"];
+
+/// Returns the groups of mutually exclusive keys in the map at `path`.
+fn alternatives(path: &[&str]) -> &'static [&'static [&'static str]] {
     match path {
-        [] => &["run", "addresses", "urls", "compose", "kubernetes"],
+        [] => &[&["run", "addresses", "urls", "compose", "kubernetes"], PROTOCOLS],
         ["ready" | "status" | "promote" | "add" | "remove" | "login"]
         | ["services", _, "ready"]
         | ["tasks", _, "observe"]
-        | ["http", _]
-        | ["http", _, "create"] => &KINDS,
+        | ["http" | "resp" | "grpc", _]
+        | ["http" | "resp" | "grpc", _, "create"] => &[&KINDS],
         _ => &[],
     }
 }

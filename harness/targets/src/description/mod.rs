@@ -46,11 +46,10 @@ pub use self::exploration::{Exploration, Guarantee};
 pub use self::files::{FilePattern, FileRole, Files};
 pub use self::keys::Scope;
 pub use self::request::{Request, ResponseCheck};
-pub use self::response::Response;
+pub use self::response::{Protocol, Response};
 pub use self::task::Task;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
@@ -63,7 +62,7 @@ use splitbrain_record::{Invariant, Leaders, Restart};
 pub use self::admin::{Administration, Restore};
 pub use self::client::{ClientSpec, Routing};
 pub use self::containers::{ClientPort, Containers};
-pub use self::external::External;
+pub use self::external::{External, HostPort};
 pub use self::general::{General, Quantity, Setting};
 pub use self::kubernetes::Kubernetes;
 pub use self::launch::{Launch, Links};
@@ -142,7 +141,7 @@ impl Description {
     /// Returns whether the target says how to send operations. If not, only the user's commands can
     /// test it.
     pub fn has_client(&self) -> bool {
-        self.client.driver.is_some() || !self.client.http.is_empty()
+        self.client.driver.is_some() || !self.client.requests().is_empty()
     }
 
     /// Returns the operations and read levels that the store's clients support.
@@ -161,8 +160,11 @@ impl Description {
             return Capability::with_implied(capabilities);
         }
 
-        let has = |kinds: &[OpKind]| kinds.iter().all(|kind| self.client.http.contains_key(kind));
+        let has =
+            |kinds: &[OpKind]| kinds.iter().all(|kind| self.client.requests().contains_key(kind));
         let reads = |consistency: &str| self.client.consistency.contains_key(consistency);
+        let has_tokens =
+            self.client.requests().get(&OpKind::Acquire).is_some_and(|it| it.token.is_some());
         let offered = [
             (Capability::CompareAndSet, has(&[OpKind::CompareAndSet])),
             (Capability::Delete, has(&[OpKind::Delete])),
@@ -177,11 +179,15 @@ impl Description {
             (Capability::ListAppend, has(&[OpKind::Append, OpKind::ReadList])),
             (Capability::IdempotencyKey, self.client.once.is_some()),
             (Capability::Lock, has(&[OpKind::Acquire, OpKind::Renew, OpKind::Release])),
-            (Capability::FencingToken, has(&[OpKind::WriteGuarded, OpKind::ReadGuarded])),
+            (Capability::LockToken, has_tokens),
+            (
+                Capability::FencingToken,
+                has_tokens && has(&[OpKind::WriteGuarded, OpKind::ReadGuarded]),
+            ),
             (Capability::Watch, has(&[OpKind::Watch])),
             (Capability::Log, has(&[OpKind::Send, OpKind::Poll])),
         ];
-        let in_transactions = self.client.http.get(&OpKind::Transaction).into_iter();
+        let in_transactions = self.client.requests().get(&OpKind::Transaction).into_iter();
         offered
             .into_iter()
             .filter(|(_, is_offered)| *is_offered)
@@ -266,7 +272,7 @@ impl Description {
 
         let implied = [
             (installed::VERSION, self.general.package.is_some()),
-            (VALUE_SIZE, !self.client.http.is_empty()),
+            (VALUE_SIZE, !self.client.requests().is_empty()),
             (PASSWORD, self.mentions(|name| name == "cluster.password")),
         ];
         used.extend(
@@ -285,9 +291,44 @@ impl Description {
         to_json(self).to_string().contains(&format!("{{{name}.client"))
     }
 
-    /// Returns a node's base URL.
-    pub(super) fn base(&self, address: SocketAddr) -> String {
-        format!("{}://{address}", if self.client.tls { "https" } else { "http" })
+    /// Returns all requests, each with the key path at which to report its problems.
+    pub(crate) fn requests(&self) -> Vec<(Vec<&str>, &Request)> {
+        let Description { launch, status, admin, client, .. } = self;
+        let mut requests = Vec::new();
+
+        let single = [
+            ("ready", &status.ready),
+            ("status", &status.request),
+            ("promote", &admin.promote),
+            ("add", &admin.add),
+            ("promote-learner", &admin.promote_learner),
+            ("remove", &admin.remove),
+            ("members", &status.members),
+            ("owner", &status.owner),
+            ("login", &client.login),
+        ];
+        for (key, request) in single {
+            requests.extend(request.iter().map(|request| (vec![key], request)));
+        }
+        for kind in &launch.kinds {
+            requests.extend(
+                kind.ready.iter().chain(&kind.status).map(|request| (vec!["kinds"], request)),
+            );
+        }
+
+        requests.extend(launch.after.iter().map(|step| (vec!["after"], step)));
+        requests.extend(launch.after_each.iter().map(|step| (vec!["after-each"], step)));
+        for (name, task) in &admin.tasks {
+            let name = name.as_str();
+            requests.extend(task.steps.iter().map(|step| (vec!["tasks", name, "steps"], step)));
+            requests.push((vec!["tasks", name, "observe"], &task.observe));
+        }
+
+        let key = client.protocol().key();
+        requests.extend(
+            client.requests().iter().map(|(kind, request)| (vec![key, kind.name()], request)),
+        );
+        requests
     }
 
     /// Returns the dependencies and then the sidecars, numbered after `members` members and spares.
@@ -430,7 +471,8 @@ impl Description {
     pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, ValueError> {
         let mut whole = self.patched(settings)?;
 
-        for request in whole.client.http.values_mut() {
+        let ClientSpec { http, resp, grpc, .. } = &mut whole.client;
+        for request in [http, resp, grpc].into_iter().flat_map(BTreeMap::values_mut) {
             let create = request.create.take();
             request.create = create.map(|create| Box::new(create.over(request)));
         }

@@ -15,19 +15,20 @@ use std::time::Duration;
 use reqwest::{Client, Method, RequestBuilder};
 use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{MapAccess, Visitor};
+use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value as Json};
-use splitbrain_config::from_json;
+use splitbrain_config::{Either, from_json};
+use splitbrain_history::operation::OpKind;
 
 use super::pointer::HEADER;
-use super::response::Response;
+use super::response::{Protocol, Response};
 use super::unset::strip;
 use crate::template::{self, Values};
 
 /// The keys that select a request's kind. At most one can be given.
-pub(super) const KINDS: [&str; 8] =
-    ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
+pub(super) const KINDS: [&str; 10] =
+    ["GET", "POST", "PUT", "PATCH", "DELETE", "resp", "call", "command", "driver", "log"];
 
 /// The HTTP status for a success without a body.
 pub(crate) const NO_CONTENT: u16 = 204;
@@ -55,6 +56,13 @@ pub struct Request {
     /// The path for a DELETE request.
     #[serde(rename = "DELETE")]
     pub delete: Option<String>,
+    /// A command in the Redis protocol, such as `SET {key} {value}`. A list of commands is sent at once,
+    /// and the last reply is the response.
+    #[serde(deserialize_with = "one_or_more")]
+    #[schemars(with = "Either<String, Vec<String>>")]
+    pub resp: Vec<String>,
+    /// A gRPC method, such as `KV/Range`. `body` is its message, as JSON.
+    pub call: Option<String>,
     /// A command to run instead. Its output is the response, and its exit code the status.
     pub command: Option<String>,
     /// A driver operation to send instead, such as `status`.
@@ -138,27 +146,64 @@ pub(crate) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Re
 
 /// Deserializes a request. A plain string is short for `{ command: STRING }`.
 pub(crate) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request, D::Error> {
-    struct StepVisitor;
-    impl<'de> Visitor<'de> for StepVisitor {
-        type Value = Request;
+    deserializer.deserialize_any(ShortForm {
+        expected: "a command, or a request such as `{ POST: /join }`",
+        expand: |command| Request { command: Some(command), ..Request::default() },
+    })
+}
 
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str("a command, or a request such as `{ POST: /join }`")
-        }
-
-        fn visit_str<E>(self, command: &str) -> Result<Request, E> {
-            Ok(Request { command: Some(command.to_string()), ..Request::default() })
-        }
-
-        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Request, A::Error> {
-            Request::deserialize(MapAccessDeserializer::new(map))
+/// Deserializes the operations in `resp`. A plain string is short for `{ resp: STRING }`.
+pub(super) fn resp_operations<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<OpKind, Request>, D::Error> {
+    struct Operation(Request);
+    impl<'de> Deserialize<'de> for Operation {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            let expected = "a command such as `GET {key}`, or a request such as `{ resp: [MULTI, \"{then}\", EXEC] }`";
+            let expand = |command| Request { resp: vec![command], ..Request::default() };
+            deserializer.deserialize_any(ShortForm { expected, expand }).map(Operation)
         }
     }
-    deserializer.deserialize_any(StepVisitor)
+
+    let operations = BTreeMap::<OpKind, Operation>::deserialize(deserializer)?;
+    Ok(operations.into_iter().map(|(kind, Operation(request))| (kind, request)).collect())
+}
+
+/// Reads a request, or a string that stands for one.
+struct ShortForm {
+    expected: &'static str,
+    expand: fn(String) -> Request,
+}
+
+impl<'de> Visitor<'de> for ShortForm {
+    type Value = Request;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.expected)
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Request, E> {
+        Ok((self.expand)(text.to_string()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Request, A::Error> {
+        Request::deserialize(MapAccessDeserializer::new(map))
+    }
+}
+
+fn one_or_more<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let commands = match Json::deserialize(deserializer)? {
+        Json::Array(several) => several,
+        Json::Null => Vec::new(),
+        one => vec![one],
+    };
+    let expected = "expected a command or a list of commands; quote one that begins with `{`";
+    let as_text = |command: &Json| command.as_str().map(String::from);
+    commands.iter().map(as_text).collect::<Option<_>>().ok_or_else(|| D::Error::custom(expected))
 }
 
 /// Conditions on a response, which must all hold. `status` is a status or a list of them, `text` must
-/// appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any non-empty
+/// appear in the body, `code` is a gRPC status or the first word of a RESP error, and a JSON pointer (RFC 6901) must lead to the given value, to any non-empty
 /// value (`*`), or to none (an empty string).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
@@ -205,6 +250,7 @@ impl ResponseCheck {
             ("status", Json::Array(several)) => several.contains(&answer.status.into()),
             ("status", single) => single.as_u64() == Some(answer.status.into()),
             ("text", wanted) => answer.text.contains(&template::plain(wanted)),
+            ("code", wanted) => template::is_same(&answer.find("/code"), wanted),
             (pointer, wanted) => {
                 let found = answer.find(pointer);
                 match wanted.as_str() {
@@ -251,13 +297,34 @@ impl Request {
 
     /// Returns which of the `KINDS` keys are set.
     pub fn kinds(&self) -> Vec<&'static str> {
-        let Request { get, post, put, patch, delete, command, driver, log, .. } = self;
-        let given = KINDS.into_iter().zip([get, post, put, patch, delete, command, driver, log]);
-        given.filter_map(|(kind, value)| value.as_ref().map(|_| kind)).collect()
+        let Request { get, post, put, patch, delete, resp, call, command, driver, log, .. } = self;
+        let resp = &resp.first().cloned();
+        let given = [get, post, put, patch, delete, resp, call, command, driver, log];
+        KINDS
+            .into_iter()
+            .zip(given)
+            .filter_map(|(kind, value)| value.as_ref().map(|_| kind))
+            .collect()
+    }
+
+    /// Returns the protocol in which we send this request, unless it is a command, a driver's operation
+    /// or a search in the log.
+    pub fn protocol(&self) -> Option<Protocol> {
+        if !self.resp.is_empty() {
+            Some(Protocol::Resp)
+        } else if self.call.is_some() {
+            Some(Protocol::Grpc)
+        } else {
+            self.line().map(|_| Protocol::Http)
+        }
     }
 
     /// Returns a short title for the request, for messages.
     pub fn title(&self) -> String {
+        if !self.resp.is_empty() || self.call.is_some() {
+            return self.call.clone().unwrap_or_else(|| self.resp.join("; "));
+        }
+
         match (self.line(), &self.command, &self.driver, &self.log) {
             (Some((method, path)), ..) => format!("{method} {path}"),
             (_, Some(command), ..) => command.clone(),
@@ -271,7 +338,7 @@ impl Request {
     pub fn over(&self, base: &Request) -> Request {
         let mut whole = Request { create: None, ..base.clone() }.given_keys();
         // If this request has its own method, drop the method from `base`.
-        if self.line().is_some() {
+        if self.protocol().is_some() {
             whole.retain(|key, _| !KINDS.contains(&key.as_str()));
         }
 
@@ -289,7 +356,8 @@ impl Request {
     /// Returns the placeholder names in everything that this request sends.
     pub fn names(&self) -> Vec<&str> {
         let mut names = Vec::new();
-        for text in self.headers.values().chain(self.form.values()).chain(&self.command) {
+        let commands = self.command.iter().chain(&self.resp);
+        for text in self.headers.values().chain(self.form.values()).chain(commands) {
             names.extend(template::names(text));
         }
         if let Some((_, path)) = self.line() {
@@ -305,16 +373,16 @@ impl Request {
     }
 
     /// Builds the HTTP request from a node's base URL and the target-wide headers, filling in
-    /// placeholders from `values`. Returns `None` if this isn't an HTTP request, for example if it
-    /// is a command.
-    pub fn build(
+    /// placeholders from `values`. For a gRPC call, it has neither its path nor its body yet. Returns
+    /// `None` for any other kind of request.
+    pub(crate) fn build(
         &self,
         client: &Client,
         (base, headers): (&str, &BTreeMap<String, String>),
         values: Values<'_>,
         limit: Duration,
     ) -> Option<RequestBuilder> {
-        let (method, path) = self.line()?;
+        let (method, path) = self.line().or(self.call.as_ref().map(|_| (Method::POST, "/")))?;
         let url = expand_url(path, base, values);
         let mut request = client.request(method, url).timeout(limit);
 
@@ -334,7 +402,7 @@ impl Request {
                 .header("content-type", "application/x-www-form-urlencoded")
                 .body(pairs.collect::<Vec<_>>().join("&"));
         }
-        Some(match &self.body {
+        Some(match self.body.as_ref().filter(|_| self.call.is_none()) {
             None => request,
             Some(Json::String(text)) => request.body(template::text(text, values)),
             Some(json) => request.json(&template::Exact(&template::json(json, values))),

@@ -2,15 +2,43 @@
 
 use reqwest::header::HeaderMap;
 use serde::de::IgnoredAny;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use splitbrain_results::secret;
 
 use super::pointer::{self, Label};
 use crate::template;
 
-/// A complete response to a request: an HTTP response, or a command's or driver's output.
+/// The protocols in which a target can describe requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Protocol {
+    /// HTTP/1.1 or HTTP/2.
+    #[default]
+    Http,
+    /// The Redis protocol.
+    Resp,
+    /// gRPC.
+    Grpc,
+}
+
+impl Protocol {
+    /// All protocols.
+    pub const ALL: [Protocol; 3] = [Protocol::Http, Protocol::Resp, Protocol::Grpc];
+
+    /// Returns the target key that has the operations.
+    pub fn key(self) -> &'static str {
+        match self {
+            Protocol::Http => "http",
+            Protocol::Resp => "resp",
+            Protocol::Grpc => "grpc",
+        }
+    }
+}
+
+/// A complete response to a request, or a command's or driver's output.
 #[derive(Clone, Debug, Default)]
 pub struct Response {
+    /// How it arrived. Only HTTP has statuses of its own; we give the others 200, 401 or 500.
+    pub protocol: Protocol,
     /// The status code.
     pub status: u16,
     /// The body.
@@ -30,6 +58,37 @@ impl Response {
     pub fn new(status: u16, text: String) -> Response {
         let is_json = serde_json::from_str::<IgnoredAny>(&text).is_ok();
         Response { status, text, is_json, ..Response::default() }
+    }
+
+    /// Creates a success from a document that we have made of a reply.
+    pub(crate) fn document(protocol: Protocol, text: String) -> Response {
+        Response { protocol, status: 200, text, is_json: true, ..Response::default() }
+    }
+
+    /// Creates an error that has a code instead of a status.
+    pub(crate) fn error(protocol: Protocol, code: &str, error: &str) -> Response {
+        let status = if code == "UNAUTHENTICATED" { 401 } else { 500 };
+        let text = json!({ "code": code, "error": error }).to_string();
+        Response { status, ..Response::document(protocol, text) }
+    }
+
+    /// Returns whether the status is 2xx.
+    pub fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Returns the whole document. In a RESP reply, `INFO` text and lists of pairs become fields.
+    pub fn fields(&self) -> Json {
+        let whole = self.find("");
+        if self.protocol == Protocol::Resp { as_fields(whole) } else { whole }
+    }
+
+    /// Quotes the response in a message.
+    pub fn summary(&self) -> String {
+        match self.protocol {
+            Protocol::Http => format!("status {}: {}", self.status, self.excerpt()),
+            Protocol::Resp | Protocol::Grpc => self.excerpt(),
+        }
     }
 
     /// Returns the body's first 300 characters with secrets masked, for error messages.
@@ -55,6 +114,10 @@ impl Response {
         }
 
         let body = self.text.trim();
+        if self.protocol == Protocol::Resp {
+            let in_fields = || pointer::find(&self.fields().to_string(), pointer);
+            return pointer::find(body, pointer).or_else(in_fields);
+        }
         if pointer.is_empty() && (!self.is_json || body == "null") {
             return Some(Json::from(body));
         }
@@ -94,6 +157,28 @@ impl Response {
     }
 }
 
+/// Makes objects of a list such as `["term", "4"]`, of lines such as `term:4`, and of `id=1,lag=0`.
+fn as_fields(reply: Json) -> Json {
+    let is_name = |item: &Json| item.as_str().is_some_and(|it| it.starts_with(char::is_alphabetic));
+    let in_line = |text: &str| {
+        let pairs: Option<Vec<_>> = text.split(',').map(|pair| pair.split_once('=')).collect();
+        pairs.map_or_else(|| Json::from(text), Json::from_iter)
+    };
+
+    match reply {
+        Json::Array(items) if items.len() % 2 == 0 && items.iter().step_by(2).all(is_name) => {
+            let field = |pair: &[Json]| (template::plain(&pair[0]), as_fields(pair[1].clone()));
+            items.chunks(2).map(field).collect()
+        }
+        Json::Array(items) => items.into_iter().map(as_fields).collect(),
+        Json::String(text) if text.contains('\n') => {
+            let pairs = text.lines().filter_map(|line| line.split_once(':'));
+            pairs.map(|(name, value)| (name.trim(), in_line(value.trim()))).collect()
+        }
+        other => other,
+    }
+}
+
 /// Returns whether a top-level field reports an error: `error`, the `Err` of a Rust `Result`, or
 /// GraphQL's `errors`. Some stores send such a field in every response, and leave it empty on success.
 fn is_error_field(name: &str, value: &str) -> bool {
@@ -116,8 +201,6 @@ fn is_error_field(name: &str, value: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn response(body: &str) -> Response {
@@ -129,6 +212,18 @@ mod tests {
         assert_eq!(response(" 7\n").find(""), json!(7));
         assert_eq!(response("done").find(""), json!("done"));
         assert_eq!(response(r#"{"value":7} and more"#).find("/value"), Json::Null);
+    }
+
+    #[test]
+    fn a_resp_reply_has_fields_as_well_as_items() {
+        let reply = |json: Json| Response::document(Protocol::Resp, json.to_string());
+        let info = reply(json!("# Replication\r\nrole:master\r\nslave0:ip=::1,lag=0\r\n"));
+        let pairs = reply(json!(["state", "Leader", "log", ["term", 4]]));
+
+        assert_eq!([info.find("/role"), info.find("/slave0/ip")], ["master", "::1"]);
+        assert_eq!([pairs.find("/state"), pairs.find("/1")], ["Leader", "Leader"]);
+        assert_eq!(pairs.find("/log/term"), 4);
+        assert_eq!(reply(Json::Null).lookup(""), Some(Json::Null));
     }
 
     #[test]

@@ -94,7 +94,7 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
     let mut anchors = Anchors { directory, copies: BTreeMap::new() };
     keys::visit(description, &mut |path, _, text| {
         let path = if let ["when", _, _, patched @ ..] = path { patched } else { path };
-        if let ["certificate" | "ca-certificate" | "compose"] = path
+        if let ["certificate" | "ca-certificate" | "compose" | "proto"] = path
             && let Some(file) = file_named(text, directory)
         {
             *text = template::from_path(&file);

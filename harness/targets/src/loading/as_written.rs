@@ -62,7 +62,7 @@ fn is_in_json(path: &[&str]) -> bool {
         ["when", _, _, rest @ ..] | ["services", _, rest @ ..] => is_in_json(rest),
         ["set", ..] => false,
         ["consistency", _, ..] => true,
-        ["http", _, "condition" | "missing" | "steps", ..] => true,
+        ["http" | "grpc", _, "condition" | "missing" | "steps", ..] => true,
         [parents @ .., _] => parents.contains(&"body"),
         [] => false,
     }

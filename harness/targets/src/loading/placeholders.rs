@@ -214,11 +214,13 @@ impl NameChecker<'_> {
     /// `None`.
     fn client_names(&self, kind: Option<OpKind>) -> Vec<&'static str> {
         use OpKind::*;
-        let ClientSpec { consistency, login, seen, http, .. } = &self.description.client;
+        let ClientSpec { consistency, login, seen, .. } = &self.description.client;
+        let requests = self.description.client.requests();
         let is = |kinds: &[OpKind]| kind.is_none_or(|kind| kinds.contains(&kind));
         let reads = [Read, List, ReadList, ReadGuarded, ReadSiblings];
-        let has_versions = http.get(&Read).is_some_and(|read| read.version.is_some());
-        let request = kind.and_then(|kind| http.get(&kind));
+        let has_versions = requests.get(&Read).is_some_and(|read| read.version.is_some());
+        let has_tokens = requests.get(&Acquire).is_none_or(|acquire| acquire.token.is_some());
+        let request = kind.and_then(|kind| requests.get(&kind));
         let has_pages = request.is_some_and(|list| list.next.is_some());
 
         // Each row has a condition, and the names that have a value if it holds.
@@ -235,8 +237,8 @@ impl NameChecker<'_> {
             (is(&[CompareAndSet]) && has_versions, &["version"]),
             (is(&[Increment, Add]), &["by"]),
             (is(&[Acquire, Renew, Release]), &["holder"]),
-            (is(&[Acquire]), &["ttl-ms", "ttl-s"]),
-            (is(&[Renew, Release, WriteGuarded]), &["token"]),
+            (is(&[Acquire, Renew]), &["ttl-ms", "ttl-s"]),
+            (is(&[Renew, Release, WriteGuarded]) && has_tokens, &["token"]),
             (is(&[WriteGuarded]), &["padded-token"]),
             (request.is_some_and(|request| request.prepare.is_some()), &["prepared"]),
             (is(&[Transaction]), &["conditions", "then", "else"]),

@@ -22,10 +22,12 @@ use crate::description::network_needs::RealAddress;
 use crate::description::pointer::HEADER;
 use crate::description::request::Request;
 use crate::description::{
-    ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
-    REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json, transaction,
+    ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, Protocol,
+    REDIRECT_BY_DRIVER, REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json,
+    transaction,
 };
 use crate::processes::{COMMANDS, Settings};
+use crate::template::words::CommandLine;
 use crate::template::{self, shell};
 use splitbrain_config::Problem;
 use splitbrain_results::nofollow;
@@ -174,6 +176,8 @@ fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -
     let mut validator = Validator { description, nodes: spec.nodes, problems: Vec::new() };
 
     validator.check_required_keys();
+    validator.check_operations();
+    validator.check_resp_commands();
     validator.check_read_siblings();
     validator.check_transaction();
     validator.check_no_replica();
@@ -252,26 +256,71 @@ impl Validator<'_> {
         if run.is_none() && !has_own_commands && description.has_own_processes() {
             self.add(&["name"], "a target needs `run`, the command that starts a node");
         }
+    }
 
-        let ClientSpec { http, driver, .. } = &description.client;
-        let has_registers = http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write);
-        if driver.is_none() && !http.is_empty() && !has_registers {
-            self.add(&["http"], "a target needs `http` with `read` and `write`, or a `driver`");
+    /// Checks that the operations are in one protocol, and include reads and writes.
+    fn check_operations(&mut self) {
+        let client = &self.description.client;
+        let key = client.protocol().key();
+        let requests = client.requests();
+        if [&client.http, &client.resp, &client.grpc].iter().filter(|it| !it.is_empty()).count() > 1
+        {
+            self.add(&[key], "a target has only one of `http`, `resp` and `grpc`");
+        }
+
+        let has_registers =
+            requests.contains_key(&OpKind::Read) && requests.contains_key(&OpKind::Write);
+        if client.driver.is_none() && !requests.is_empty() && !has_registers {
+            self.add(
+                &[key],
+                format!("a target needs `{key}` with `read` and `write`, or a `driver`"),
+            );
+        }
+
+        let needed = match client.protocol() {
+            Protocol::Http => return,
+            Protocol::Resp => "`resp`, its command",
+            Protocol::Grpc => "`call`, its method",
+        };
+        for (kind, _) in requests.iter().filter(|(_, it)| it.protocol().is_none()) {
+            self.add(&[key, kind.name()], format!("`{kind}` needs {needed}"));
+        }
+    }
+
+    /// Checks the commands in the Redis protocol, which we split into words as a shell would.
+    fn check_resp_commands(&mut self) {
+        for (path, request) in self.description.requests() {
+            let steps = request.steps.values().filter(|_| !request.resp.is_empty());
+            let inner = [&request.create, &request.prepare].into_iter().flatten();
+            let lines = request.resp.iter().chain(inner.flat_map(|inner| &inner.resp));
+
+            for line in lines.map(String::as_str).chain(steps.filter_map(Json::as_str)) {
+                let parsed = CommandLine::parse(line).filter(|it| it.comment.is_none());
+                if parsed.is_none_or(|parsed| parsed.words.is_empty()) {
+                    let advice = "close every quote, and quote a word that begins with `#`";
+                    self.add(&path, format!("`{line}` is not a command; {advice}"));
+                }
+            }
+            if !request.resp.is_empty() && (request.body.is_some() || !request.headers.is_empty()) {
+                self.add(&path, "a request with `resp` has neither `body` nor `headers`");
+            }
         }
     }
 
     fn check_read_siblings(&mut self) {
-        let Some(read) = self.description.client.http.get(&OpKind::ReadSiblings) else { return };
+        let Some(read) = self.description.client.requests().get(&OpKind::ReadSiblings) else {
+            return;
+        };
         if read.values.is_none() || read.context.is_none() {
             let message = "`read-siblings` needs the pointers `values` and `context`";
-            self.add(&["http", "read-siblings"], message);
+            self.add(&[self.description.client.protocol().key(), "read-siblings"], message);
         }
     }
 
     /// Checks that some workload can use the `transaction` request.
     fn check_transaction(&mut self) {
         let description = self.description;
-        let Some(request) = description.client.http.get(&OpKind::Transaction) else { return };
+        let Some(request) = description.client.requests().get(&OpKind::Transaction) else { return };
         // Conditional transactions need all that batches do.
         let Some(lacking) = transaction::lacking(request, Capability::Batch) else { return };
 
@@ -282,15 +331,15 @@ impl Validator<'_> {
         {
             let message =
                 format!("no workload can use this `transaction`; even a batch needs {lacking}");
-            self.add(&["http", "transaction"], message);
+            self.add(&[self.description.client.protocol().key(), "transaction"], message);
         }
     }
 
     /// Checks that `no-replica` has a condition that distinguishes it from the response for an
     /// absent key.
     fn check_no_replica(&mut self) {
-        let ClientSpec { http, no_replica, .. } = &self.description.client;
-        let Some(read) = http.get(&OpKind::Read) else { return };
+        let no_replica = &self.description.client.no_replica;
+        let Some(read) = self.description.client.requests().get(&OpKind::Read) else { return };
         if !no_replica.is_given() {
             return;
         }
@@ -307,7 +356,7 @@ impl Validator<'_> {
     /// Checks that watch and log requests have the pointers that we need to read their responses.
     fn check_stream_pointers(&mut self) {
         let description = self.description;
-        for (kind, request) in &description.client.http {
+        for (kind, request) in description.client.requests() {
             let Request { results, key, revision, offset, value, .. } = request;
             let needed = match kind {
                 OpKind::Watch if [results, revision, key, value].contains(&&None) => {
@@ -319,7 +368,10 @@ impl Validator<'_> {
                 }
                 _ => continue,
             };
-            self.add(&["http", kind.name()], format!("`{kind}` needs the {needed}"));
+            self.add(
+                &[self.description.client.protocol().key(), kind.name()],
+                format!("`{kind}` needs the {needed}"),
+            );
         }
     }
 
@@ -610,7 +662,7 @@ impl Validator<'_> {
 
     /// Checks that each request has at most one method, command, driver operation or log text.
     fn check_request_kinds(&mut self) {
-        for (path, request) in requests(self.description) {
+        for (path, request) in self.description.requests() {
             if let [first, second, ..] = request.kinds()[..] {
                 self.add(&path, format!("a request has either `{first}` or `{second}`, not both"));
             }
@@ -643,7 +695,7 @@ impl Validator<'_> {
     }
 
     fn check_request_pointers(&mut self) {
-        for (path, request) in requests(self.description) {
+        for (path, request) in self.description.requests() {
             let pointers = [
                 ("value", &request.value),
                 ("values", &request.values),
@@ -710,40 +762,4 @@ fn given_keys(description: &Description, keys: &[&'static str]) -> Vec<&'static 
         json["links"].take();
     }
     keys.iter().copied().filter(|key| !json[*key].is_null()).collect()
-}
-
-/// Returns the requests to validate, each with the key path at which to report its problems.
-fn requests(description: &Description) -> Vec<(Vec<&str>, &Request)> {
-    let Description { launch, status, admin, client, .. } = description;
-    let mut requests = Vec::new();
-
-    let single = [
-        ("ready", &status.ready),
-        ("status", &status.request),
-        ("promote", &admin.promote),
-        ("add", &admin.add),
-        ("promote-learner", &admin.promote_learner),
-        ("remove", &admin.remove),
-        ("members", &status.members),
-        ("owner", &status.owner),
-        ("login", &client.login),
-    ];
-    for (key, request) in single {
-        requests.extend(request.iter().map(|request| (vec![key], request)));
-    }
-    for kind in &launch.kinds {
-        requests
-            .extend(kind.ready.iter().chain(&kind.status).map(|request| (vec!["kinds"], request)));
-    }
-
-    requests.extend(launch.after.iter().map(|step| (vec!["after"], step)));
-    requests.extend(launch.after_each.iter().map(|step| (vec!["after-each"], step)));
-    for (name, task) in &admin.tasks {
-        let name = name.as_str();
-        requests.extend(task.steps.iter().map(|step| (vec!["tasks", name, "steps"], step)));
-        requests.push((vec!["tasks", name, "observe"], &task.observe));
-    }
-
-    requests.extend(client.http.iter().map(|(kind, request)| (vec!["http", kind.name()], request)));
-    requests
 }

@@ -24,8 +24,9 @@ pub fn text_of(file: &Path) -> Option<String> {
     let text = std::fs::read_to_string(file).ok()?;
     let document = Document::parse("", &text).ok()?;
     let has_any = |keys: &[&str]| keys.iter().any(|key| document.root.get(key).is_some());
-    let is_description = has_any(&["like", "run", "compose", "addresses", "http", "driver"])
-        && !has_any(&["suite", "tests", "target"]);
+    let is_description =
+        has_any(&["like", "run", "compose", "addresses", "http", "resp", "grpc", "driver"])
+            && !has_any(&["suite", "tests", "target"]);
     is_description.then_some(text)
 }
 

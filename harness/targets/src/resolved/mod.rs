@@ -21,10 +21,8 @@ pub use self::open::{open, open_after, open_to_show, skip_version_queries};
 use super::client::Client;
 use super::client::connections::Connections;
 use super::client::driver::DriverClient;
-use super::client::http::{Attempt, HttpClient};
 use super::client::prefix::{KeyPrefix, PrefixedClient};
-use super::client::tls::Tls;
-use super::client::versions::Versions;
+use super::client::requests::{Attempt, RequestClient};
 use super::description::node_kinds::{self, NodeKind};
 use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
 use super::description::{Request, ResponseCheck};
@@ -68,8 +66,6 @@ pub struct Target {
     variants: parking_lot::Mutex<BTreeMap<Settings, Arc<Target>>>,
     /// The connections for the harness's own requests, which go directly to the nodes.
     pub(super) direct_connections: Connections,
-    tls: Arc<Tls>,
-    versions: Arc<Versions>,
 }
 
 impl Target {
@@ -450,10 +446,10 @@ impl Target {
         let answer = self.ask(step, topology, node, None, limit).await?;
 
         // A full URL names another server, whose responses don't look like the store's.
-        let is_for_the_store = step.line().is_some_and(|(_, path)| !path.starts_with("http"));
+        let is_for_the_store = step.protocol().is_some()
+            && step.line().is_none_or(|(_, path)| !path.starts_with("http"));
         if is_for_the_store && !step.ok.is_given() && !ok.accepts(&answer) {
-            let why =
-                format!("status {}, but `ok` does not match: {}", answer.status, answer.excerpt());
+            let why = format!("`ok` does not match {}", answer.summary());
             return Err(RequestError::Transient(why));
         }
 
@@ -463,16 +459,17 @@ impl Target {
         })
     }
 
-    /// Creates a client that sends requests to `address`, with the timeout `limit`. If the target
+    /// Creates a client that reaches `node` at `address`, with the timeout `limit`. If the target
     /// redirects, `routes` has the address at which this client reaches each node.
     pub fn client(
         &self,
         topology: &Arc<Topology>,
+        node: NodeId,
         address: SocketAddr,
         routes: &BTreeMap<NodeId, SocketAddr>,
         limit: Duration,
     ) -> Box<dyn Client> {
-        let client = self.plain_client(topology, address, routes, limit);
+        let client = self.plain_client(topology, node, address, routes, limit);
         let prefixes_keys = self.key_prefix(topology).is_some();
         if !prefixes_keys && self.description.has_own_processes() {
             return client;
@@ -490,11 +487,12 @@ impl Target {
     }
 
     /// Creates a client that sends requests to `address`, through the driver if there is one, and
-    /// otherwise over HTTP. Unlike [`Target::client`], it adds no key prefix. `routes` has the
+    /// otherwise by itself. Unlike [`Target::client`], it adds no key prefix. `routes` has the
     /// address at which the client reaches each node, for following redirects.
     fn plain_client(
         &self,
         topology: &Arc<Topology>,
+        node: NodeId,
         address: SocketAddr,
         routes: &BTreeMap<NodeId, SocketAddr>,
         limit: Duration,
@@ -507,12 +505,12 @@ impl Target {
             return Box::new(DriverClient::new(driver, address, nodes, limit));
         }
 
-        Box::new(HttpClient {
+        Box::new(RequestClient {
             description: self.description.clone(),
             topology: topology.clone(),
             settings: self.settings.clone(),
-            connections: Connections::new(self.tls.clone(), limit),
-            versions: self.versions.clone(),
+            connections: Connections::new(self.direct_connections.protocols.clone()),
+            node,
             address,
             routes: routes.clone(),
             limit,

@@ -9,7 +9,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
@@ -19,8 +18,7 @@ use splitbrain_results::{secret, temporary};
 use tempfile::TempDir;
 
 use super::Target;
-use crate::client::connections::Connections;
-use crate::client::tls::Tls;
+use crate::client::connections::{Connections, Protocols};
 use crate::description::{Description, Response};
 use crate::loading::spec::TargetSpec;
 use crate::loading::{anchor, catalog};
@@ -113,8 +111,8 @@ impl Target {
             _ => description.checked_invariants(),
         };
 
-        let tls = Tls::new(&description).map_err(|error| unusable(format!("{error:#}")))?;
-        let tls = Arc::new(tls);
+        let protocols =
+            Protocols::new(&description).map_err(|error| unusable(format!("{error:#}")))?;
         let mut target = Target {
             offset,
             services: BTreeMap::new(),
@@ -127,9 +125,7 @@ impl Target {
             version,
             progress,
             invariants,
-            direct_connections: Connections::new(tls.clone(), Duration::from_secs(1)),
-            tls,
-            versions: Arc::default(),
+            direct_connections: Connections::new(Arc::new(protocols)),
         };
         target.open_services(intent)?;
         Ok(target)

@@ -19,6 +19,7 @@ use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::private;
 use splitbrain_results::{temporary, url_password};
+use splitbrain_targets::description::HostPort;
 use splitbrain_targets::{Endpoints, Port, ProcessRole, Target, Topology, template};
 use tempfile::TempDir;
 use tokio::task::spawn_blocking;
@@ -96,6 +97,7 @@ pub(super) async fn assign(
         offset: target.offset(),
         sidecars: target.sidecars(),
         kinds: target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect(),
+        server_names: server_names(target),
         ..Topology::default()
     };
 
@@ -126,6 +128,19 @@ pub(super) async fn assign(
 
     topology.nodes = nodes;
     Ok(topology)
+}
+
+/// Returns the name that clients ask for at each node that has one.
+fn server_names(target: &Target) -> BTreeMap<NodeId, String> {
+    let listed = &target.description().client.server_names;
+    let addresses = &target.description().external.addresses;
+
+    let name = |index: usize| {
+        let own = listed.get(index).filter(|_| listed.len() >= usize::from(target.nodes()));
+        own.or(listed.first()).map(String::as_str).or(addresses.get(index).and_then(HostPort::name))
+    };
+    let nodes = target.initial_nodes().chain(target.spare_nodes()).enumerate();
+    nodes.filter_map(|(index, node)| Some((node, name(index)?.to_string()))).collect()
 }
 
 /// Creates the network namespaces concurrently. A sidecar doesn't get one, because it runs in its
@@ -166,7 +181,10 @@ fn allocate_endpoints(
     let allocator = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
 
     // An external cluster lists its nodes' addresses in order, starting with `n1`.
-    let given = description.external.addresses.get(usize::from(node.0) - 1).copied();
+    let given = description.external.addresses.get(usize::from(node.0) - 1);
+    let resolve =
+        |it: &HostPort| it.resolve().with_context(|| format!("cannot find the address of {it}"));
+    let given = given.map(resolve).transpose()?;
     let client = match given.or(usual_address(target, site, node)?) {
         Some(given) => given,
         None => allocator.port_at(description.launch.host, format!("{node} client"))?,

@@ -52,6 +52,14 @@ pub struct BeforeFailed(NodeId);
 impl Cluster {
     /// Starts the services and then the members, and runs the steps that form the cluster.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
+        tokio::select! {
+            biased;
+            launched = self.launch_in_order() => launched,
+            mistake = self.target_mistake() => Err(mistake),
+        }
+    }
+
+    async fn launch_in_order(&self) -> anyhow::Result<()> {
         for (name, service) in &self.services {
             service.launch_as_service(name).await?;
         }
@@ -75,6 +83,11 @@ impl Cluster {
         let Launch { before, after, .. } = &self.target.description().launch;
         for node in self.target.initial_nodes() {
             let runs_already = !self.host.owns_nodes() && self.is_ready(node).await;
+            let description = self.target.description();
+            if !runs_already && description.is_external() && description.external.start.is_none() {
+                let help = "start the node first, correct `addresses`, or add the command `start`";
+                bail!(Diagnostic::new(self.readiness(node).await, help));
+            }
             if !runs_already {
                 self.launch_member(node, before).await?;
             }

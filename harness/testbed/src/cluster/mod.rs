@@ -69,7 +69,7 @@ use super::status::{ClusterStatus, StatusPoller};
 use super::watchdog::{self, Watchdog};
 use crate::status::Polling;
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_targets::{Target, Topology};
+use splitbrain_targets::{RequestError, Target, Topology};
 
 /// The parts of a run's plan that decide how its cluster is set up.
 #[derive(Clone, Debug, Default)]
@@ -250,13 +250,38 @@ impl Cluster {
     /// Fails if the driver or the network has failed. The host checks its own instruments.
     fn check_instruments(&self) -> anyhow::Result<()> {
         self.watchdog.check(&self.shared.events, || {
-            if let Some(fault) = self.topology.driver.as_ref().and_then(|driver| driver.fault()) {
-                let tail = log_tail(&self.topology.run_directory().join("driver.log"));
-                bail!("the driver is broken: {fault}{tail}");
-            }
+            self.check_driver()?;
             self.links.check()
         })?;
         self.check_driver_silence()
+    }
+
+    fn check_driver(&self) -> anyhow::Result<()> {
+        if let Some(fault) = self.topology.driver.as_ref().and_then(|driver| driver.fault()) {
+            let tail = log_tail(&self.topology.run_directory().join("driver.log"));
+            bail!("the driver is broken: {fault}{tail}");
+        }
+        Ok(())
+    }
+
+    /// Waits until the driver has broken its protocol, or a gRPC call turns out not to fit the store. No
+    /// amount of waiting for the nodes would help then.
+    pub async fn target_mistake(&self) -> anyhow::Error {
+        let in_calls = async {
+            loop {
+                match self.target.check_calls(&self.topology).await {
+                    Ok(()) => std::future::pending().await,
+                    Err(RequestError::Permanent(why)) => return anyhow::anyhow!(why),
+                    Err(RequestError::Transient(_)) => {
+                        tokio::time::sleep(Duration::from_millis(100)).await
+                    }
+                }
+            }
+        };
+        tokio::select! {
+            error = watchdog::poll(|| self.check_driver()) => error,
+            error = in_calls => error,
+        }
     }
 
     /// Returns the load balancer that clients follow, if there is one.

@@ -51,7 +51,7 @@ fn shows_leadership_by_writing(description: &Description) -> bool {
     let client = &description.client;
     description.general.leaders.is_one()
         && description.launch.after.is_empty()
-        && (client.driver.is_some() || client.http.contains_key(&OpKind::Write))
+        && (client.driver.is_some() || client.requests().contains_key(&OpKind::Write))
 }
 
 async fn await_leader_role(target: &Target, topology: &Topology) {
@@ -70,7 +70,10 @@ async fn await_accepted_write(target: &Target, topology: &Arc<Topology>) {
     let write = Op::Write { key: Key::new("preflight"), value: Value(1) };
 
     loop {
-        let outcome = target.client(topology, address, &BTreeMap::new(), limit).call(&write).await;
+        let outcome = target
+            .client(topology, topology.first(), address, &BTreeMap::new(), limit)
+            .call(&write)
+            .await;
         if matches!(outcome, Outcome::Ok(_)) || outcome.is_unsupported() {
             return;
         }

@@ -13,6 +13,7 @@ pub mod coverage;
 pub mod database;
 pub mod doubt;
 pub mod failover;
+mod fates;
 pub mod faults;
 pub mod gaps;
 pub mod group_timeline;

@@ -21,7 +21,7 @@ use super::example;
 use crate::text::RunDetail;
 use crate::text::layout::document::Document;
 use crate::text::layout::{table, words};
-use crate::text::sections::{counterexample, exchanges};
+use crate::text::sections::{counterexample, errors, exchanges};
 
 /// The maximum number of symptoms to show. The rest are usually consequences, and the report lists
 /// them.
@@ -87,6 +87,7 @@ pub(crate) fn section(
     for symptom in symptoms.into_iter().take(SHOWN_MAX) {
         doc.append(symptom);
     }
+    doc.items("  Note: ", errors::doubts(run));
     let issues: BTreeSet<_> =
         causes.iter().filter_map(|cause| Some(&cause.resembles.as_ref()?.issue)).collect();
     doc.items("  ", issues.into_iter().map(|issue| resemblance(issue)));

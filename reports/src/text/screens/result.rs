@@ -10,7 +10,7 @@ use crate::text::failure::{rows, story};
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 use crate::text::sections::{
-    checked, findings, known_bugs, next, outcomes, standard, unfinished, verdict, warnings,
+    checked, errors, findings, known_bugs, next, outcomes, standard, unfinished, verdict, warnings,
 };
 use crate::text::{LoadDetail, Style, UnfinishedSuite};
 
@@ -39,6 +39,7 @@ pub fn digest(suite: &SuiteRecord, detail: LoadDetail<'_>, style: &Style) -> Str
             run::proof_and_timeline(&mut doc, only, detail(only).as_ref());
         }
     }
+    errors::section(&mut doc, suite);
     doc.gap();
     doc.command("All checks: ", &format!("splitbrain report -v {path}"));
     verdict::section(&mut doc, suite);
@@ -87,6 +88,7 @@ fn in_full(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Document {
     }
 
     doc.title(&suite.suite);
+    errors::section(&mut doc, suite);
     checked::limits(&mut doc, suite);
     describe(&mut doc, suite, detail, Medium::Report);
     doc

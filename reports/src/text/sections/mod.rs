@@ -4,6 +4,7 @@ pub(crate) mod assertions;
 pub(crate) mod checked;
 pub(crate) mod commands;
 pub(crate) mod counterexample;
+pub(crate) mod errors;
 pub(crate) mod exchanges;
 pub(crate) mod faults;
 pub(crate) mod findings;

@@ -29,6 +29,7 @@ pub(crate) fn all(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Vec<String> {
     if had_faults && suite.plan.over_budget.is_empty() {
         warnings.extend(absent_bugs(&runs));
     }
+    warnings.extend(super::errors::unknown_redirect(&runs));
     warnings.extend(runs.iter().find_map(|run| unread_member(run)));
     warnings.extend(runs.iter().find_map(|run| close_gate(run)));
     warnings.extend(

@@ -54,12 +54,16 @@ pub enum Capability {
     /// Deletes in an [`Op::Transaction`]. A driver's `transaction` implies it.
     #[serde(skip)]
     TransactionalDelete,
+    /// A token with each grant of a lock. A driver's `lock` implies it.
+    #[serde(skip)]
+    LockToken,
 }
 
 impl Capability {
     /// Adds the capabilities that follow from those that a driver declares.
     pub fn with_implied(mut declared: Vec<Capability>) -> Vec<Capability> {
-        const IMPLIED: [(Capability, Capability); 4] = [
+        const IMPLIED: [(Capability, Capability); 5] = [
+            (Capability::Lock, Capability::LockToken),
             (Capability::AtomicList, Capability::List),
             (Capability::Transaction, Capability::Batch),
             (Capability::Transaction, Capability::TransactionalAppend),

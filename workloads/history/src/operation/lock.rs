@@ -13,9 +13,27 @@ use super::ClientId;
 #[serde(transparent)]
 pub struct Token(pub u64);
 
+impl Token {
+    /// Stores' tokens are signed 64-bit integers, so they never have this bit.
+    const LABEL: u64 = 1 << 63;
+
+    /// Returns a stand-in for a lock that has no tokens. It tells grants apart, but does not order them.
+    pub fn label(number: u32) -> Token {
+        Token(Token::LABEL | u64::from(number))
+    }
+
+    /// The inverse of [`Token::label`].
+    pub fn as_label(self) -> Option<u32> {
+        u32::try_from(self.0.checked_sub(Token::LABEL)?).ok()
+    }
+}
+
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        match self.as_label() {
+            Some(label) => write!(f, "#{label}"),
+            None => self.0.fmt(f),
+        }
     }
 }
 

@@ -15,8 +15,8 @@ use super::InvalidResponse;
 pub struct Reason(pub Arc<str>);
 
 impl Reason {
-    /// A compare-and-set did not match, and the store did not return the current value. Unlike
-    /// other failures, this tells us something about the key's value.
+    /// A compare-and-set did not match or a lock was held, and the store did not return the current
+    /// value or holder. Unlike other failures, this tells us something about the key.
     pub const MISMATCH: &str = "mismatch";
 
     /// A delete went to a node that does not have the key, although another node may have it.
@@ -34,6 +34,9 @@ impl Reason {
 
     /// The response exceeded one of our own limits.
     pub const TOO_LARGE: &str = "response-too-large";
+
+    /// A node redirected the request to an address that is none of the nodes'.
+    pub const UNKNOWN_REDIRECT: &str = "unknown-redirect";
 
     /// The target or its driver has no request for this form of operation, so nothing was sent.
     pub const UNSUPPORTED: &str = "unsupported";

@@ -213,7 +213,7 @@ impl ClientPool {
         let address = |node: NodeId| self.topology.nodes[&node].client;
         let routes = self.reachable_from(node).map(|node| (node, address(node))).collect();
         let timeout = self.timeout.max(OWN_TIMEOUT_MIN);
-        let client = self.target.client(&self.topology, address(node), &routes, timeout);
+        let client = self.target.client(&self.topology, node, address(node), &routes, timeout);
         Box::new(DirectClient { client, node, recorder: self.recorder.clone() })
     }
 
@@ -234,7 +234,7 @@ impl ClientPool {
         timeout: Duration,
     ) -> Box<dyn Client> {
         let routes = proxies.iter().map(|(node, proxy)| (*node, proxy.addr())).collect();
-        self.target.client(&self.topology, proxies[&node].addr(), &routes, timeout)
+        self.target.client(&self.topology, node, proxies[&node].addr(), &routes, timeout)
     }
 
     /// Allocates a client ID.

@@ -60,20 +60,25 @@ pub(super) fn check_needs(
     description: &Description,
 ) {
     if !description.has_client() && !workload.is_commands() {
-        let message =
-            format!("the workload `{}` needs a target with `http` or a `driver`", workload.name());
+        let message = format!(
+            "the workload `{}` needs a target with `http`, `resp`, `grpc` or a `driver`",
+            workload.name()
+        );
         problems.add(path.clone(), message).help("describe how to read and write, or run your own client code with the workload `commands`");
         return;
     }
 
     let capabilities = description.capabilities();
-    let request = description.client.http.get(&OpKind::Transaction);
+    let request = description.client.requests().get(&OpKind::Transaction);
     for lacking in workload.needs().into_iter().filter(|need| !capabilities.contains(need)) {
         if let Some(parts) = request.and_then(|request| transaction::lacking(request, lacking)) {
             problems
                 .add(path.clone(), format!("the target's request for `transaction` lacks {parts}"))
                 .label(format!("the workload `{}` needs that", workload.name()))
-                .help("describe it in `http.transaction`, or choose another workload");
+                .help(format!(
+                    "describe it in `{}.transaction`, or choose another workload",
+                    description.client.protocol().key()
+                ));
             continue;
         }
 

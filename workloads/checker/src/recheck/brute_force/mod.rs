@@ -524,7 +524,7 @@ impl StoreState {
 
         lease.token = Some(token);
         let before = Rc::make_mut(&mut self.granted).insert(lock.clone(), token);
-        before.is_none_or(|before| before < token)
+        token.as_label().is_some() || before.is_none_or(|before| before < token)
     }
 
     /// Returns whether `holder` holds the lock with `token`. If the lock's token is unknown, the

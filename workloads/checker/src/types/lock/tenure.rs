@@ -228,9 +228,14 @@ impl LockHistory {
 
         check_overlaps(&all, findings);
         check_unique_tokens(&all, findings);
-        check_token_order(&all, findings);
         self.check_answers(&all, findings);
         self.report_recorded(findings);
+
+        // Without tokens, nothing says in which order the tenures came.
+        if all.iter().any(|bounds| bounds.hold.token.as_label().is_some()) {
+            return true;
+        }
+        check_token_order(&all, findings);
 
         // A conflicting pair is the better explanation, so look no further if there is one.
         findings.count() > found_before || self.check_succession(&all, clock, findings, budget)

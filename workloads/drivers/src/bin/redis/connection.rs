@@ -1,6 +1,7 @@
 //! Connects to a URL in the way that `redis-cli -u` does.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use percent_encoding::percent_decode_str;
 use redis::aio::MultiplexedConnection;
@@ -26,6 +27,31 @@ pub async fn connect(url: &str) -> Result<Connection, OpError> {
     let redis = client.get_multiplexed_async_connection_with_config(&config).await;
     let encrypted = matches!(client.get_connection_info().addr(), ConnectionAddr::TcpTls { .. });
     Ok(Connection { redis: redis.map_err(failed)?, encrypted })
+}
+
+/// Checks once that the store has the commands that surround even a read. Other stores speak this protocol
+/// too, and without `MULTI`, the client library would panic.
+pub async fn require_transactions(redis: &mut MultiplexedConnection) -> Result<(), OpError> {
+    static IS_CHECKED: AtomicBool = AtomicBool::new(false);
+    if IS_CHECKED.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+
+    for name in ["MULTI", "HELLO", "DISCARD"] {
+        match redis::cmd(name).exec_async(redis).await {
+            Err(error) if error.code().is_none() => return Err(error.into()),
+            Err(error) if error.to_string().to_lowercase().contains("unknown command") => {
+                redis::cmd("DISCARD").exec_async(redis).await.ok();
+                return Err(OpError::Failed(format!(
+                    "this driver needs the command {name}, which the store lacks; describe the \
+                     store's own commands in `resp` instead"
+                )));
+            }
+            _ => {}
+        }
+    }
+    IS_CHECKED.store(true, Ordering::Relaxed);
+    Ok(())
 }
 
 /// Parses a URL as `redis-cli -u` does. The URL's options correspond to the flags `--cacert`,

@@ -70,6 +70,7 @@ impl Store for Redis {
         operation: Operation,
     ) -> Result<Json, OpError> {
         let redis = &mut connection.redis;
+        connection::require_transactions(redis).await?;
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
                 let value: Option<i64> =

@@ -58,7 +58,7 @@ pub(super) async fn watch_each_node(
 
 /// Returns how long a standing watch may last, or `None` if a driver sends it.
 fn http_wait_ms(client: &ClientSpec) -> Option<u32> {
-    let request = client.http.get(&OpKind::Watch)?;
+    let request = client.requests().get(&OpKind::Watch)?;
     let is_declared = request.names().iter().any(|name| matches!(*name, "wait-ms" | "timeout-ms"))
         || client.headers.values().any(|header| header.contains("{timeout-ms}"));
     Some(if is_declared { DECLARED_WAIT_MS } else { STREAM_WAIT_MS })

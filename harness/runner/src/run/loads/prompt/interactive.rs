@@ -87,7 +87,13 @@ fn shell_command(target: &Target, line: &str, node: NodeId, topology: &Topology)
 
 /// Returns curl commands for a write and a read, if the target's client can express them that way.
 fn curl_examples(target: &Target, topology: &Arc<Topology>, address: SocketAddr) -> Vec<String> {
-    let client = target.client(topology, address, &BTreeMap::new(), Duration::from_secs(1));
+    let client = target.client(
+        topology,
+        topology.first(),
+        address,
+        &BTreeMap::new(),
+        Duration::from_secs(1),
+    );
 
     // `check` only knows about operations typed at the prompt, so the examples use a separate key.
     let key = Key::new("example");

@@ -129,6 +129,7 @@ fn repeat_tasks(
     let tasks = &target.description().admin.tasks;
     let client = target.client(
         &topology,
+        node,
         topology.nodes[&node].client,
         &BTreeMap::new(),
         workload.plan.timeout.duration(),

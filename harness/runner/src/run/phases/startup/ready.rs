@@ -20,6 +20,7 @@ pub(crate) async fn await_ready(workload: &Workload<'_>) -> anyhow::Result<()> {
     let stable = tokio::select! {
         stable = await_stable(&workload.cluster, workload.clock, STABLE_FOR, tokio::time::sleep(bound), ClusterStatus::is_ready) => stable,
         ended = workload.cluster.exit_before_ready() => anyhow::bail!(ended),
+        mistake = workload.cluster.target_mistake() => return Err(mistake),
     };
     if stable.is_none() {
         return Err(explain_not_ready(&workload.target, &workload.cluster, bound).await);

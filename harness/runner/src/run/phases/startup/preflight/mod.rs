@@ -29,9 +29,6 @@ use crate::run::shared::owners::await_owners;
 use crate::run::shared::workload::Workload;
 use crate::suite::plan::PlannedRun;
 
-/// How often we check the driver's health.
-const DRIVER_POLL: Duration = Duration::from_millis(100);
-
 /// Checks that the target matches the healthy cluster, by reading the status and trying every kind
 /// of operation that the run uses.
 ///
@@ -62,7 +59,7 @@ pub(crate) async fn preflight(run: &Run<'_>) -> anyhow::Result<()> {
     };
     tokio::select! {
         biased;
-        fault = driver_fault(&run.cluster) => bail!("the driver is broken: {fault}"),
+        mistake = run.cluster.target_mistake() => Err(mistake),
         result = try_all => result,
     }
 }
@@ -127,6 +124,7 @@ fn would_be_visible(target: &Target, probes: &[Probe]) -> bool {
 /// Returns the error for a trial that never succeeded.
 fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic {
     let node = rejection.node;
+    let key = target.description().client.protocol().key();
     let (subject, help) = match target.description().client.driver {
         Some(_) => {
             (format!("for {node}, the driver"), "docs/guides/drivers.md explains the responses")
@@ -135,10 +133,7 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
             node.to_string(),
             "a response counts as a mismatch unless it matches `done`; see docs/reference/targets.md",
         ),
-        None => (
-            node.to_string(),
-            "docs/reference/targets.md explains the pointers and matchers of `http`",
-        ),
+        None => (node.to_string(), "docs/reference/targets.md explains pointers and matchers"),
     };
 
     let message = format!(
@@ -153,25 +148,27 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
     }
     if rejection.is_of_absent_key() {
         let help = match target.description().client.driver {
-            Some(_) => "this key was never written, so the driver must return `\"value\":null`",
-            None => {
-                "this key was never written; describe the store's response to that with `absent` in \
-                 `http.read`, such as `absent: { status: 500, text: not found }`"
+            Some(_) => {
+                "this key was never written, so the driver must return `\"value\":null`".into()
             }
+            None => format!(
+                "this key was never written; describe the store's response to that with `absent` in \
+                 `{key}.read`, such as `absent: {{ status: 500, text: not found }}`"
+            ),
         };
         return Diagnostic::new(message, help);
     }
 
-    let read = target.description().client.http.get(&OpKind::Read);
+    let read = target.description().client.requests().get(&OpKind::Read);
     if let Some(pointer) = read.and_then(|read| read.value.as_ref())
         && rejection.has_overlooked_value()
     {
-        let help = format!("the response has no `{pointer}`; correct `value` in `http.read`");
+        let help = format!("the response has no `{pointer}`; correct `value` in `{key}.read`");
         return Diagnostic::new(message, help);
     }
     if rejection.is_error() {
         let has_slash = rejection.op.keys().iter().any(|key| key.as_str().contains('/'));
-        if has_slash && target.description().client.driver.is_none() {
+        if has_slash && key == "http" && target.description().client.driver.is_none() {
             let advice = "if this key is part of a path, the store's route must accept a `/` in it";
             return Diagnostic::new(message, format!("{help}; {advice}"));
         }
@@ -183,17 +180,6 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
     let advice =
         "if writes take long to become visible, set `timeouts.settle` to three times that delay";
     Diagnostic::new(message, format!("{help}; {advice}"))
-}
-
-/// Waits until the driver has exited or violated the protocol, and says how.
-async fn driver_fault(cluster: &Cluster) -> String {
-    let topology = cluster.topology();
-    loop {
-        if let Some(fault) = topology.driver.as_ref().and_then(|driver| driver.fault()) {
-            return fault;
-        }
-        tokio::time::sleep(DRIVER_POLL).await;
-    }
 }
 
 /// Checks that the `process` command finds every node, since they're all up now. Later, during a

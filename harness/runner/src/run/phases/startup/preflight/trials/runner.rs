@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use splitbrain_history::operation::{NodeId, Op, Outcome, Reply};
 use splitbrain_targets::Client;
+use splitbrain_targets::client::advice;
 use tokio::time::{Instant, sleep};
 
 use super::{Expect, Probe, Scratch, Trial, Usage};
@@ -35,6 +36,12 @@ impl Rejection {
     /// Returns whether the store reported an error, instead of a success with the wrong content.
     pub(crate) fn is_error(&self) -> bool {
         Expect::Error.is_met_by(&self.outcome) && !self.outcome.is_unmet_condition()
+    }
+
+    /// Returns whether the target or its driver can't send the operation, however often we ask.
+    fn is_final(&self) -> bool {
+        self.outcome.is_unsupported()
+            || matches!(&self.outcome, Outcome::Fail(reason) if reason.code() == advice::MISTAKE)
     }
 
     /// Returns whether we interpreted the response as an unmet condition.
@@ -122,6 +129,10 @@ impl<'a> Runner<'a> {
 
         loop {
             let Err(rejection) = self.attempt(trial, patience).await else { return Ok(()) };
+
+            if rejection.is_final() {
+                return Err(rejection);
+            }
 
             let remaining = deadline.saturating_duration_since(Instant::now());
             if rejection.op.is_read() {

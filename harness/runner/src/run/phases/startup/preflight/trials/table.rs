@@ -188,10 +188,17 @@ fn list_transaction(scratch: &Scratch<'_>) -> Vec<Probe> {
 }
 
 fn conditional_transaction(scratch: &Scratch<'_>) -> Vec<Probe> {
-    let key = scratch.key('a', OpKind::Transaction);
+    let keys = ['a', 'b'].map(|label| scratch.key(label, OpKind::Transaction));
+    // A bank opens its accounts in this way.
+    let create_all = Op::Transaction(Box::new(Transaction {
+        conditions: keys.iter().map(|key| Condition(key.clone(), None)).collect(),
+        then: keys.iter().map(|key| Step::Write(key.clone(), FIRST)).collect(),
+        otherwise: Vec::new(),
+    }));
 
+    let [key, _] = keys;
     let mut probes = vec![
-        (write_if(&key, None, FIRST), Expect::Success),
+        (create_all, Expect::Success),
         (Op::transaction(vec![Step::Read(key.clone())]), Expect::Value(FIRST)),
         (write_if(&key, Some(Value(1)), SECOND), Expect::Unmet),
         (write_if(&key, Some(FIRST), SECOND), Expect::Success),

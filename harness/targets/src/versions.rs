@@ -18,7 +18,7 @@ const KEPT: usize = 8;
 
 /// A key's value and version, from one response.
 #[derive(Clone, Debug)]
-pub(super) struct Versioned {
+pub(crate) struct Versioned {
     /// `None` if the key is absent.
     pub value: Option<Value>,
     pub version: Json,
@@ -27,17 +27,17 @@ pub(super) struct Versioned {
 /// The versions that a store's clients have read, newest first, for each key that has had a
 /// compare-and-set.
 #[derive(Default)]
-pub(crate) struct Versions(Mutex<HashMap<Key, VecDeque<Versioned>>>);
+pub struct Versions(Mutex<HashMap<Key, VecDeque<Versioned>>>);
 
 impl Versions {
     /// Starts to remember a key's versions.
-    pub(super) fn track(&self, key: &Key) {
+    pub(crate) fn track(&self, key: &Key) {
         self.0.lock().entry(key.clone()).or_default();
     }
 
     /// Records a read. If the store has used this version for another value, we drop that pair,
     /// because a correct store could accept it.
-    pub(super) fn record(&self, key: &Key, read: Versioned) {
+    pub(crate) fn record(&self, key: &Key, read: Versioned) {
         let mut keys = self.0.lock();
         let Some(known) = keys.get_mut(key) else { return };
 
@@ -47,12 +47,12 @@ impl Versions {
     }
 
     /// Forgets a deleted key, whose versions may start over.
-    pub(super) fn forget(&self, key: &Key) {
+    pub(crate) fn forget(&self, key: &Key) {
         self.0.lock().remove(key);
     }
 
     /// Returns the version with which a read last returned `value`.
-    pub(super) fn version_of(&self, key: &Key, value: Option<Value>) -> Option<Json> {
+    pub(crate) fn version_of(&self, key: &Key, value: Option<Value>) -> Option<Json> {
         let keys = self.0.lock();
         let read = keys.get(key)?.iter().find(|read| read.value == value)?;
         Some(read.version.clone())

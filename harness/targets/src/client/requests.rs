@@ -1,4 +1,4 @@
-//! The client for stores with an HTTP API. It turns operations into requests, using the values from
+//! The client for stores whose requests the target describes. It turns operations into requests, using the values from
 //! `placeholders`, and `response` interprets what comes back.
 //!
 //! For example, with `write: { PUT: "/keys/{key}", body: "{value}" }`, writing 3 to `r0` sends `PUT
@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use reqwest::header::SET_COOKIE;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{
-    Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value, queue,
+    Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Token, Value, queue,
 };
 use splitbrain_record::{Exchange, Leaders};
 use splitbrain_results::secret;
@@ -24,27 +24,30 @@ use splitbrain_results::secret;
 use super::advice::WEAK_ETAG;
 use super::answer::Answer;
 use super::conflicts::CONFLICT;
-use super::connections::{Connections, is_for_node};
+use super::connections::{Connections, Server};
 use super::interface::Client;
+use super::locks;
+use super::outgoing::Outgoing;
 use super::pages::{Listing, Page};
+use super::stream::{self, Watch};
 use super::transcript::{self, Transcript};
-use super::versions::{Versioned, Versions};
-use super::{curl, exchange, stream};
-use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION, Request, Response};
+use crate::description::{
+    ClientSpec, Description, Protocol, REDIRECT_BY_LOCATION, Request, Response,
+};
 use crate::template;
 use crate::topology::Topology;
+use crate::versions::Versioned;
 
 /// The deadline that we put into a request when printing it as a `curl` command.
 const MANUAL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// One logical client, connected to one node.
-pub(crate) struct HttpClient {
+pub(crate) struct RequestClient {
     pub description: Arc<Description>,
     pub topology: Arc<Topology>,
     pub settings: Arc<BTreeMap<String, String>>,
     pub connections: Connections,
-    /// The versions with which we can cause a conflict, which all clients share.
-    pub versions: Arc<Versions>,
+    pub node: NodeId,
     pub address: SocketAddr,
     /// This client's proxy for each node. We follow redirects through them, because the address in
     /// a redirect would bypass the proxies.
@@ -66,13 +69,15 @@ pub(crate) struct Attempt {
     /// The page that we requested last.
     pub(super) page: Page,
     is_torn: bool,
+    /// The number that stands for this acquire's grant, if the store has no tokens.
+    pub(super) label: Option<Token>,
     /// The last response's status and abridged body.
     response: Option<(u16, String)>,
     transcript: Transcript,
 }
 
 #[async_trait]
-impl Client for HttpClient {
+impl Client for RequestClient {
     fn redirected_to(&self) -> Option<NodeId> {
         self.last.redirected_to
     }
@@ -80,6 +85,9 @@ impl Client for HttpClient {
     fn last_answer(&self) -> String {
         match &self.last.response {
             None => "nothing".to_string(),
+            Some((_, body)) if self.description.client.protocol() != Protocol::Http => {
+                format!("{body:.300}")
+            }
             Some((status, body)) => format!("status {status} and {body:.300}"),
         }
     }
@@ -102,15 +110,10 @@ impl Client for HttpClient {
             name => self.value(name, op, &Json::Null, until),
         };
 
-        let base = description.base(self.address);
+        let server = self.server(self.node, self.address);
         let headers = &description.client.headers;
-        let client = self.connections.client();
-        let built =
-            template.build(client, (&base, headers), &values, MANUAL_TIMEOUT)?.build().ok()?;
-        let words = curl::words(&built, description, is_for_node(&built, &base, &self.topology))?;
-
-        let masked: Vec<String> = words.iter().map(|word| secret::masked(word)).collect();
-        shlex::try_join(masked.iter().map(String::as_str)).ok()
+        let outgoing = self.connections.prepare(template, server, headers, &values, MANUAL_TIMEOUT);
+        shlex::try_join(outgoing.ok()?.as_curl(server)?.iter().map(String::as_str)).ok()
     }
 
     fn session_position(&self) -> Option<String> {
@@ -137,13 +140,17 @@ enum Writes {
     Finished,
 }
 
-impl HttpClient {
+impl RequestClient {
     async fn outcome(&mut self, op: &Op, writes: Writes) -> Outcome {
         let encoded = queue::encoded(op);
         let answer = self.execute(encoded.as_ref().unwrap_or(op), writes).await;
 
         let body = self.last.response.as_ref().map_or("", |(_, body)| body);
-        answer.map_or_else(|outcome| outcome, |answer| answer.outcome(op, body))
+        match (answer, self.last.label) {
+            (Ok(answer), Some(label)) => locks::outcome_without_token(&answer, label),
+            (Ok(answer), None) => answer.outcome(op, body),
+            (Err(outcome), _) => outcome,
+        }
     }
 
     /// Executes an operation and extracts the fields from its response. If it doesn't succeed, the
@@ -158,6 +165,8 @@ impl HttpClient {
             request_of(&description, op).ok_or(Outcome::Fail(Reason::new(Reason::UNSUPPORTED)))?;
         if let Some(login) = &description.client.login
             && self.login.is_none()
+            // A RESP connection logs in by itself.
+            && login.resp.is_empty()
         {
             self.log_in(login, op, until).await?;
         }
@@ -166,7 +175,11 @@ impl HttpClient {
             Op::CompareAndSet { expect, .. } if request.names().contains(&"version") => {
                 return self.compare_versions(request, op, *expect, until).await;
             }
-            Op::Delete { key } => self.versions.forget(key),
+            Op::Acquire { lock, ttl_ms, .. } => {
+                self.topology.lock_times.lock().insert(lock.clone(), *ttl_ms);
+                self.last.label = request.token.is_none().then(locks::new_label);
+            }
+            Op::Delete { key } => self.topology.versions.forget(key),
             _ => {}
         }
 
@@ -293,11 +306,11 @@ impl HttpClient {
         let key = op.key();
         // With many leaders, each node may count its own versions.
         if self.description.general.leaders != Leaders::Many {
-            self.versions.track(key);
+            self.topology.versions.track(key);
         }
 
         // Look this up before the read, so that it can't be newer than what the read finds.
-        let earlier = self.versions.version_of(key, expect);
+        let earlier = self.topology.versions.version_of(key, expect);
         let current = self.read_version(key, until).await?;
         if current.value == expect {
             // A version may change although the value does not (RFC 9110, section 8.8.1).
@@ -360,7 +373,7 @@ impl HttpClient {
         let version = if version.is_null() { json!(0) } else { version };
 
         let found = Versioned { value, version };
-        self.versions.record(read.key(), found.clone());
+        self.topology.versions.record(read.key(), found.clone());
         Ok(found)
     }
 
@@ -384,21 +397,20 @@ impl HttpClient {
         until: Instant,
     ) -> Result<Response, Outcome> {
         let sent = Instant::now();
-        let mut answer = self.send(request, self.address, op, version, until).await;
+        let mut answer = self.send(request, (self.node, self.address), op, version, until).await;
 
         let mut asked = vec![self.address];
-        let mut redirected_to = None;
+        self.last.redirected_to = None;
         while let Ok(response) = &answer
-            && let Some(node) = self.redirect(request, response)
+            && let Some(node) = self.redirect(request, response)?
             && let Some(&address) = self.routes.get(&node)
             && !asked.contains(&address)
         {
             asked.push(address);
-            redirected_to = Some(node);
-            answer = self.send(request, address, op, version, until).await;
+            self.last.redirected_to = Some(node);
+            answer = self.send(request, (node, address), op, version, until).await;
         }
 
-        self.last.redirected_to = redirected_to;
         let response = answer?;
         // Unauthorized: forget the token, so that the next operation logs in again.
         if response.status == 401 {
@@ -420,25 +432,20 @@ impl HttpClient {
     async fn send(
         &mut self,
         request: &Request,
-        address: SocketAddr,
+        (node, address): (NodeId, SocketAddr),
         op: &Op,
         version: &Json,
         until: Instant,
     ) -> Result<Response, Outcome> {
-        let base = self.description.base(address);
-        let built = self.build(request, &base, op, version, until)?;
-        let sent = transcript::request_text(&built, &self.description.client);
-        let routed = self.connections.route(built, &base, &self.topology);
+        let server = self.server(node, address);
+        let outgoing = self.build(request, server, op, version, until)?;
+        let sent = outgoing.text(&self.description.client);
 
         // Decide by the request, not the operation: a watch may first send a login, which is an
         // ordinary request.
-        let response = match request.revision {
-            Some(_) => {
-                let is_last = |document: &Response| self.ends_watch(request, op, document);
-                stream::receive(routed, op.wait(), is_last).await
-            }
-            None => exchange::send(routed).await,
-        };
+        let is_last = &|document: &Response| self.ends_watch(request, op, document);
+        let watch = request.revision.as_ref().map(|_| Watch { wait: op.wait(), is_last });
+        let response = self.connections.send(outgoing, server, watch).await;
 
         let received = response.as_ref().ok();
         self.last.response = received.map(|it| (it.status, transcript::abridged(&it.text)));
@@ -451,15 +458,19 @@ impl HttpClient {
         response
     }
 
-    /// Builds the request that sends `op` to the node with the URL `base`.
+    fn server(&self, node: NodeId, address: SocketAddr) -> Server<'_> {
+        Server { description: &self.description, topology: &self.topology, node, address }
+    }
+
+    /// Builds the request that sends `op` to a node.
     fn build(
         &self,
         request: &Request,
-        base: &str,
+        server: Server<'_>,
         op: &Op,
         version: &Json,
         until: Instant,
-    ) -> Result<reqwest::Request, Outcome> {
+    ) -> Result<Outgoing, Outcome> {
         let ClientSpec { headers, once, .. } = &self.description.client;
         let mut headers = headers.clone();
         if let (Op::Once { request: idempotency_key, .. }, Some(header)) = (op, once) {
@@ -468,22 +479,36 @@ impl HttpClient {
 
         let values = |name: &str| self.value(name, op, version, until);
         let left = until.saturating_duration_since(Instant::now());
-        let builder = request.build(self.connections.client(), (base, &headers), &values, left);
-        let builder = builder.ok_or_else(|| Outcome::Fail(Reason::new(Reason::UNSUPPORTED)))?;
-
-        let mut built = builder.build().map_err(|_| exchange::invalid_request())?;
-        self.last.page.adjust(built.url_mut(), request);
-        Ok(built)
+        let mut outgoing = self.connections.prepare(request, server, &headers, &values, left)?;
+        if let Outgoing::Http(built) = &mut outgoing {
+            self.last.page.adjust(built.url_mut(), request);
+        }
+        Ok(outgoing)
     }
 
     /// Returns the node that a response redirects to, but only if the request definitely had no
-    /// effect.
-    fn redirect(&self, request: &Request, answer: &Response) -> Option<NodeId> {
-        let name = match self.description.client.redirect.as_deref()? {
-            REDIRECT_BY_LOCATION => answer.header("location")?.to_string(),
-            pointer => template::plain(&answer.find(pointer)),
+    /// effect. If it names an address that we don't know, the error is the request's outcome.
+    fn redirect(&self, request: &Request, answer: &Response) -> Result<Option<NodeId>, Outcome> {
+        let at = self.description.client.redirect.as_deref();
+        let name = match at.filter(|_| self.has_failed(request, answer)) {
+            None => return Ok(None),
+            Some(REDIRECT_BY_LOCATION) => answer.header("location").unwrap_or_default().to_string(),
+            Some(pointer) => template::plain(&answer.find(pointer)),
         };
-        if self.has_failed(request, answer) { self.topology.node_of(&name) } else { None }
+
+        // A node that knows no leader may name anything else.
+        let has_port = |word: &&str| {
+            word.rsplit_once(':')
+                .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+        };
+        let host = name.split_once("://").and_then(|(_, rest)| rest.split('/').next());
+        match (self.topology.node_of(&name), host.or(name.split(' ').find(has_port))) {
+            (None, Some(address)) => {
+                let address = super::answer::one_line(address);
+                Err(Outcome::Fail(Reason::new(format!("{}: {address}", Reason::UNKNOWN_REDIRECT))))
+            }
+            (node, _) => Ok(node),
+        }
     }
 }
 
@@ -514,7 +539,7 @@ pub(super) fn request_of<'d>(description: &'d Description, op: &Op) -> Option<&'
         OpKind::ReadTransaction => OpKind::Transaction,
         kind => kind,
     };
-    let request = description.client.http.get(&kind)?;
+    let request = description.client.requests().get(&kind)?;
     match op {
         Op::CompareAndSet { expect: None, .. } => request.create.as_deref(),
         _ => Some(request),
