@@ -152,7 +152,7 @@ async fn assign_addresses(
     services::connect(&site, &mut topology, &mut services, has_proxies)?;
 
     let mut hosts = BTreeSet::from([site.proxies.address().ip().to_string()]);
-    if site.placement.0 == Kind::Namespaces && !services.is_empty() {
+    if site.placement.0 == Kind::Namespaces {
         let file = site.root.join("hosts");
         hosts.extend(fixed_addresses::write_hosts(&file, target, &topology, &services)?);
         for commands in services.iter_mut().filter(|service| service.runs_commands()) {

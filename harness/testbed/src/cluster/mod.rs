@@ -311,6 +311,11 @@ impl Cluster {
         for cluster in self.with_services().collect::<Vec<_>>() {
             result = result.and(cluster.stop_processes().await);
         }
+
+        // It has this machine's own entries too, which don't belong in the results.
+        if let Some(hosts) = &self.topology.hosts_file {
+            std::fs::remove_file(hosts).ok();
+        }
         result.and(self.shared.close().await)
     }
 
