@@ -47,7 +47,7 @@ standard: true
 tests:
   - name: power-cut
     workload: set
-    alongside: [{ append: { steps: 3 } }, lock]
+    alongside: [{ append: { steps: 3 } }, counter]
     clients: 12
     rate: 100
     duration: 4s
