@@ -24,7 +24,7 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Settings;
-use splitbrain_targets::description::{Description, Exploration, Guarantee};
+use splitbrain_targets::description::{Description, Guarantee};
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::{BankSpec, WorkloadSpec};
 
@@ -93,8 +93,8 @@ impl Subject {
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
         let description = describe(&plan.target, kinds)?;
         let has_no_target = plan.target.runs_commands();
-        let exploration = description.general.explore;
-        check(&exploration).map_err(|problem| {
+        let exploration = description.general.explore.clone();
+        check(&description).map_err(|problem| {
             let message = format!("`explore` in the target: {problem}");
             usage(Diagnostic::new(message, "see docs/reference/search.md"))
         })?;
@@ -250,6 +250,16 @@ impl Subject {
         change.over(target, &self.kinds)
     }
 
+    /// Returns the entries in the target's `vary`, apart from the settings that the user or a guarantee has fixed.
+    pub(crate) fn varied_settings(&self, variant: &Variant) -> BTreeMap<String, Vec<String>> {
+        let mut varied = variant.description.general.explore.vary.clone();
+        varied.retain(|name, _| {
+            !variant.guarantee.set.contains_key(name)
+                && !self.is_chosen_by_user(name, &variant.base.target)
+        });
+        varied
+    }
+
     fn is_chosen_by_user(&self, name: &str, target: &TargetSpec) -> bool {
         let declared = target.kind_in(&self.kinds).and_then(|kind| kind.general.set.get(name));
         let default = declared.map(|setting| &setting.default);
@@ -327,7 +337,9 @@ impl Subject {
         }
 
         // A target that specifies its size may assume a quorum that is too small for more nodes.
-        let largest = description.size().unwrap_or(u16::MAX);
+        // One that names its third node has probably listed them all.
+        let lists_nodes = description.mentions(|name| name.starts_with("n3."));
+        let largest = description.size().or(lists_nodes.then_some(own)).unwrap_or(u16::MAX);
         let others =
             [DEFAULT_NODES, 1, 4, 5].into_iter().filter(|size| *size <= largest && *size != own);
         std::iter::once(own).chain(others).collect()
@@ -452,7 +464,18 @@ impl Variant {
 }
 
 /// Checks the numbers where a mistake would silently change what we test.
-fn check(exploration: &Exploration) -> anyhow::Result<()> {
+fn check(description: &Description) -> anyhow::Result<()> {
+    let exploration = &description.general.explore;
+    for (name, values) in &exploration.vary {
+        if values.is_empty() {
+            bail!("`vary`: `{name}` has no values");
+        }
+        for value in values {
+            let refused = |why: Diagnostic| anyhow!("`vary`: {}; {}", why.message, why.help);
+            description.check_setting(name, value).map_err(refused)?;
+        }
+    }
+
     for guarantee in &exploration.guarantees {
         for workload in &guarantee.workloads {
             workload.validate().map_err(|error| anyhow!("`workloads`: {error}"))?;

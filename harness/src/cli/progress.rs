@@ -54,9 +54,9 @@ impl Progress for Results {
             text::name_width(names.iter().map(|name| (name.clone(), &Purpose::Test)));
     }
 
-    fn expect_duration(&self, estimate: &str) {
+    fn notice(&self, sentence: &str) {
         if !self.quiet {
-            self.bar.suspend(|| print_fitted(|| text::fitted(estimate)));
+            self.bar.suspend(|| print_fitted(|| text::fitted(sentence)));
         }
     }
 

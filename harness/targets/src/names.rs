@@ -104,7 +104,11 @@ impl Names<'_> {
     /// Formats `part` of the address through which we reach `real`: its proxy, if it has one.
     fn address(&self, real: SocketAddr, part: &str) -> String {
         let proxy = self.routes().and_then(|routes| routes.get(&real));
-        format_address(proxy.copied().unwrap_or(real), part)
+        self.format(proxy.copied().unwrap_or(real), part)
+    }
+
+    fn format(&self, address: SocketAddr, part: &str) -> String {
+        format_address(if self.is_inside { self.topology.locate(address) } else { address }, part)
     }
 
     /// Looks up a process property. The name either starts with a process, as in `n2.client.port`,
@@ -158,13 +162,13 @@ impl Names<'_> {
             "data" => endpoints.folder.join("data").display().to_string(),
             "log" => endpoints.folder.join("stderr.log").display().to_string(),
             "client" => self.address(endpoints.client, rest),
-            "peer" => format_address(endpoints.peer, rest),
+            "peer" => self.format(endpoints.peer, rest),
             "dial" => {
                 // A node connects to itself without a proxy.
                 let proxy = self.topology.nodes[&self.node].dial.get(&process).copied();
                 self.address(proxy.unwrap_or(endpoints.peer), rest)
             }
-            "advertised" => format_address(endpoints.advertised?, rest),
+            "advertised" => self.format(endpoints.advertised?, rest),
             _ => self.port_property(endpoints.ports.get(head)?, rest),
         })
     }

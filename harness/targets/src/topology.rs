@@ -162,6 +162,8 @@ pub struct Topology {
     pub driver: Option<Arc<Driver>>,
     /// Aliases for nodes, such as generated IDs, that we learned from their status.
     pub learned: Mutex<BTreeMap<String, NodeId>>,
+    /// For each node that has moved, its first address and its current one. `nodes` keeps the first.
+    pub moved: Mutex<BTreeMap<IpAddr, IpAddr>>,
     /// The name that clients ask for when they connect to a node, if it has one.
     pub server_names: BTreeMap<NodeId, String>,
     /// The versions with which clients can cause a conflict.
@@ -241,6 +243,11 @@ impl Topology {
         self.sidecars.iter().find(|(_, sidecar)| matches(sidecar)).map(|(id, _)| *id)
     }
 
+    /// Returns where a port is now, for the processes in the run's network.
+    pub(crate) fn locate(&self, port: SocketAddr) -> SocketAddr {
+        self.moved.lock().get(&port.ip()).map_or(port, |ip| (*ip, port.port()).into())
+    }
+
     /// Records an alias for a node.
     pub fn learn(&self, name: String, node: NodeId) {
         self.learned.lock().insert(name, node);
@@ -279,7 +286,7 @@ impl Topology {
                 hosts.extend((ip == Ipv4Addr::LOCALHOST).then(|| "localhost".to_string()));
             }
             let named = hosts.into_iter().map(move |host| format!("{host}:{}", address.port()));
-            named.chain([address.to_string()])
+            named.chain([address.to_string(), self.locate(address).to_string()])
         })
     }
 

@@ -52,6 +52,10 @@ pub enum NodeChange {
     /// Start a spare or a former member, so that it can be added to the cluster. A former member
     /// loses its data first, if the store requires that.
     Join,
+    /// Start a former member on the data that it had. It may exit in any way, and [`NodeChange::Leave`] ends it.
+    Return,
+    /// Give a node that is down another IP address, under the same host name.
+    Move,
     /// Treat a joining node as a member from now on.
     Admit,
     /// Kill the node for good. Until another `Join`, all other changes to it are ignored.
@@ -117,6 +121,8 @@ pub struct Configuration {
     pub settings: Settings,
     /// The output of the target's `version` command; empty if it has none.
     pub version: String,
+    /// The node's IP address, if it has its own.
+    pub address: Option<std::net::Ipv4Addr>,
     /// The command lines, environment variables and files that the node and its sidecars start with.
     pub inputs: Vec<String>,
 }

@@ -96,3 +96,27 @@ fn a_result_does_not_wait_for_an_earlier_test_but_the_summary_keeps_the_order() 
     let names: Vec<&str> = summary.runs.iter().map(|run| run.name.as_str()).collect();
     assert_eq!(names, ["only", "quick"]);
 }
+
+#[test]
+#[ignore = "long"]
+fn a_standard_test_goes_on_after_a_crash_unless_it_must_fail_fast() {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = Toy::new().flaw("exit-after-pause=1").write_to(&directory);
+    std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+
+    let begun_pauses = |options: &str| {
+        ends(
+            directory.path(),
+            &format!("run --standard suite.yaml --only pause {options}"),
+            FAIL,
+            &["crashed"],
+        );
+        let summary = std::fs::read_to_string(directory.path().join("runs/latest/summary.json"));
+        let suite: SuiteRecord = serde_json::from_str(&summary.unwrap()).unwrap();
+        let run = suite.runs.iter().find(|run| run.name == "pause").unwrap();
+        run.faults.iter().filter(|fault| fault.began().is_some()).count()
+    };
+
+    assert_eq!(begun_pauses("--fail-fast"), 1);
+    assert!(begun_pauses("") > 1);
+}

@@ -160,6 +160,8 @@ fn the_github_action_exits_with_the_verdict_and_writes_a_summary() {
     let workflow = example("builds your store");
     let steps = workflow["jobs"]["splitbrain"]["steps"].as_sequence().unwrap();
     let command = steps.last().unwrap()["with"]["command"].as_str().unwrap();
+    // The expression at its end adds a budget for pull requests.
+    let (command, _) = command.split_once(" ${{").unwrap();
 
     let job = |(suite, expected_code): (&str, i32)| {
         let mut runner = Runner::with(suite);

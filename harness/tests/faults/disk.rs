@@ -198,6 +198,8 @@ impl Testbed for StoreNode {
             | NodeChange::Configure(_)
             | NodeChange::Admit
             | NodeChange::Leave
+            | NodeChange::Return
+            | NodeChange::Move
             | NodeChange::Clocks(_)
             | NodeChange::Stall(..)
             | NodeChange::EndStall(_)

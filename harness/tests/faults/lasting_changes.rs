@@ -143,3 +143,29 @@ tests:
         ends(directory.path(), &suite, code, &[]);
     }
 }
+
+#[test]
+fn a_removed_member_returns_and_stays_outside() {
+    let suite = "
+suite: return
+target: store
+defaults: { clients: 6, rate: 60, duration: 60s }
+tests:
+  - name: only
+    workload: register
+    stop: after-faults
+    steps:
+      - faults: [membership: { change: remove, node: n3, at: 500ms, for: 40s }]
+      - faults: [membership: { change: return, node: source, at: 100ms, for: 1s }]
+";
+    ends(tempfile::tempdir().unwrap().path(), suite, PASS, &["n3 started on its old data"]);
+}
+
+#[test]
+fn a_task_can_name_its_node_s_process() {
+    let task = "{ steps: ['cp /proc/{pid}/cmdline {folder}/seen'], observe: 'find {folder} -name seen -size +0' }";
+    Toy::new()
+        .target(&format!("tasks: {{ note: {task} }}"))
+        .run("faults: [task: { name: note, at: 500ms, for: 1s }]")
+        .ends(PASS, &["before the task"]);
+}

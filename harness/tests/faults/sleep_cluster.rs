@@ -110,8 +110,12 @@ impl Testbed for SleepCluster {
             NodeChange::Start | NodeChange::Restart => self.spawn(node).await,
             NodeChange::AwaitReady => {}
             NodeChange::Join if self.spares().contains(&node) => self.spawn(node).await,
-            NodeChange::Join | NodeChange::Admit | NodeChange::Leave | NodeChange::Configure(_) => {
-            }
+            NodeChange::Join
+            | NodeChange::Return
+            | NodeChange::Move
+            | NodeChange::Admit
+            | NodeChange::Leave
+            | NodeChange::Configure(_) => {}
             NodeChange::Data(change) => self.files().change_data(node, change).await?,
             change => unreachable!("{change:?} is tested in another file"),
         }

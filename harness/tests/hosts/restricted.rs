@@ -49,7 +49,8 @@ fn the_standard_tests_pass_on_linux_5_15() {
 
 #[test]
 fn default_docker_runs_what_it_can_and_names_the_options_for_the_rest() {
-    let line = "run store --standard --only partition --only power-failure";
+    // The built-in store needs no FUSE for a power failure, but it does for crash images.
+    let line = "run store --standard --only partition --only crash-images";
     ends_on(
         "docker",
         line,

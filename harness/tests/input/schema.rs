@@ -134,8 +134,9 @@ fn every_key_has_a_description() {
             && schema["properties"].as_object().is_some_and(|keys| keys.len() == 1)
             && schema["description"].is_string();
         for (key, value) in schema["properties"].as_object().into_iter().flatten() {
-            // The operations under `http` all share the request type's description.
-            if !is_variant && !path.ends_with("/http") && !value["description"].is_string() {
+            // The operations under `http`, `resp` and `grpc` all share the request type's description.
+            let is_operation = ["/http", "/resp", "/grpc"].iter().any(|key| path.ends_with(key));
+            if !is_variant && !is_operation && !value["description"].is_string() {
                 found.push(format!("{path}/{key}"));
             }
         }

@@ -8,6 +8,7 @@ later timestamp wins. Each flaw is explained where it is used; convergence.rs ha
 
 import json
 import os
+import socket
 import sys
 import threading
 import time
@@ -32,6 +33,10 @@ def merge(others):
 
 
 def send_to(peer):
+    # resolves-once: a peer's host name keeps the address that it had at the start.
+    if FLAW == "resolves-once":
+        host, port = peer.split(":")
+        peer = f"{socket.gethostbyname(host)}:{port}"
     # isolated: nothing is ever replicated.
     while FLAW != "isolated":
         time.sleep(float(SECONDS))

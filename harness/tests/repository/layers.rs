@@ -37,9 +37,9 @@ const LAYERS: [(&str, &[&str]); 6] = [
     (
         "harness/results/src",
         &[
-            "archive",
+            "abandoned archive",
             "log_index stored withheld",
-            "abandoned changes configuration damage latest origin plan summary",
+            "changes configuration damage latest origin plan summary",
             "directory",
             "in_use log_cap",
             "edited logs write_behind",

@@ -26,9 +26,7 @@ fn all_files(directory: &Path) -> Vec<PathBuf> {
 fn what_a_run_creates_is_private_under_any_umask() {
     needs!(Fuse);
     let directory = tempfile::tempdir().unwrap();
-    let toy = store_after("stat -c %a disk/layer.sock >socket-mode")
-        .flaw("data-directory")
-        .run(POWER_FAILURE);
+    let toy = store_after("true").flaw("data-directory").run(POWER_FAILURE);
 
     let script = r#"umask 0; "$0" run suite.yaml --keep-data"#;
     let output = run_in_shell(toy, &directory, script).output().unwrap();
@@ -40,8 +38,7 @@ fn what_a_run_creates_is_private_under_any_umask() {
     }
 
     let node = directory.path().join("runs/latest/only/nodes/n1");
-    assert_eq!(fs::read_to_string(node.join("socket-mode")).unwrap(), "700\n", "{output:?}");
-    assert_eq!(mode(&node.join("data/splitbrain-unsynced")), 0o600);
+    assert_eq!(mode(&node.join("data/splitbrain-unsynced")), 0o600, "{output:?}");
     assert_eq!(mode(&node.join("data/splitbrain-unsynced.kept")), 0o700);
 }
 

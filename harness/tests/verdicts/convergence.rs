@@ -187,3 +187,27 @@ fn init_sees_that_all_nodes_lead() {
     );
     assert!(!suite.contains("role:"), "{suite}");
 }
+
+#[test]
+fn a_store_must_resolve_its_peers_again_once_they_have_moved() {
+    needs!(Namespaces);
+    let run = |flaw: &str, code, expected: &[&str]| {
+        let suite = formatdoc! {"
+            suite: moved
+            target:
+              run: python3 gossip_store.py {{client}} {{others.node}}:{{others.client.port}} {{data}} 0.2 {flaw}
+              {HTTP}
+              {IMPATIENT}
+            consistency: eventual
+            defaults: {{ clients: 3, rate: 30, duration: 3s, timeout: 1s }}
+            tests:
+            - name: only
+              {SET}
+              faults: [restart: {{ node: n2, new-address: true, at: 0s }}]
+        "};
+        ends(directory().path(), &suite, code, expected);
+    };
+
+    run("none", PASS, &["address 127."]);
+    run("resolves-once", FAIL, &[]);
+}

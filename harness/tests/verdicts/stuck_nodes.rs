@@ -17,7 +17,9 @@ fn prompt_reads_do_not_hide_writes_that_hang() {
     hangs_after_a_pause()
         .workload("{ register: { keys: 2, reads: 85, compare-and-sets: 0 } }")
         .run("clients: 16")
-        .run(&format!("faults: [{PAUSE}]"))
+        .run("duration: 120s")
+        .run("stop: after-faults")
+        .run("faults: [pause: { node: n2, when: { acknowledged: 30 }, at-most: 100s, for: 100ms }]")
         .ends(FAIL, &["gate serving", "n2 served 0 of", "(write)"]);
 }
 

@@ -54,6 +54,9 @@ pub struct RunRecord {
     /// The faults that the suite lists, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_faults: Vec<String>,
+    /// What the seed drew for a standard test, such as `5 nodes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drawn: Vec<String>,
     /// The load's measured duration.
     pub load: Micros,
     /// When the load started, relative to the run's start.
@@ -174,6 +177,7 @@ impl RunRecord {
             timeout: setup.timeout,
             duration: setup.duration,
             listed_faults: setup.listed_faults.clone(),
+            drawn: setup.drawn.clone(),
             load: Micros(0),
             load_began: Micros(0),
             expect: setup.expectation.clone(),

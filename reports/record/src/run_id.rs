@@ -104,6 +104,8 @@ pub enum RunRole {
     Alternative(u32),
     /// The test with another of its final commands.
     Final(u32),
+    /// A standard test that failed early, without the fault that provoked the failure.
+    Rest,
     /// A plan that a search made up.
     Explored(u64),
     /// A run from which crash images are cut.
@@ -191,6 +193,7 @@ impl RunId {
             RunRole::FaultFree => "-fault-free".to_string(),
             RunRole::Alternative(number) => format!("-alternative-{number}"),
             RunRole::Final(number) => format!("-final-{number}"),
+            RunRole::Rest => "-rest".to_string(),
             RunRole::Explored(number) => format!(".explored-{number:04}"),
             RunRole::Recording(number) => format!(".recording-{number:04}"),
             RunRole::Image(number) => format!(".image-{number:04}"),

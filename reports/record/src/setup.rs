@@ -80,6 +80,9 @@ pub struct RunSetup {
     /// The faults that the suite lists, such as `kill for 2s`, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_faults: Vec<String>,
+    /// What the seed drew for a standard test, such as `5 nodes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drawn: Vec<String>,
     /// The operation timeout.
     pub timeout: Micros,
     /// How long the healed cluster has to settle.

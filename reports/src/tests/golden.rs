@@ -110,7 +110,7 @@ fn the_short_report_starts_with_the_story_and_the_proof() {
     let report = text::digest(&suite, &|run: &RunRecord| details.get(&run.name).cloned(), &PLAIN);
 
     golden("report-fail.txt", &report);
-    assert!(report.starts_with("FAIL") && report.lines().count() <= 55, "{report}");
+    assert!(report.starts_with("FAIL") && report.lines().count() <= 60, "{report}");
     assert!(report.lines().take(20).any(|line| line.starts_with("COUNTEREXAMPLE")), "{report}");
 }
 

@@ -242,8 +242,7 @@ fn run(
         }
         _ => spec.why.to_string(),
     };
-    let failed = spec.result == RunResult::Fail;
-    let levels = failed.then(|| summary::summarize_judgements(&history, &judgements)).flatten();
+    let levels = summary::summarize_judgements(&history, &judgements);
 
     let record = RunRecord {
         id: record::RunId::own(spec.name),
@@ -251,6 +250,7 @@ fn run(
         resources: None,
         duration: Micros(10_000_000),
         listed_faults: Vec::new(),
+        drawn: Vec::new(),
         fault_classes: [].into(),
         known_bugs: [].into(),
         remarks: Vec::new(),
@@ -282,7 +282,7 @@ fn run(
         why,
         recheck: second_opinion(&history, &judgements),
         judgements,
-        levels: levels.map(|levels| levels.to_string()),
+        levels: levels.filter(|_| spec.result == RunResult::Fail).map(|levels| levels.to_string()),
         checks,
         recovery: measure::longest_recovery(&faults),
         unavailability: measure::longest_outage(&faults),

@@ -2,7 +2,8 @@
 //! short recording, and then that recording's images.
 //!
 //! The runs are in the suite's log like any others. We judge them together, by the goals of a search. The worst
-//! one then stands for the test, and of the others only the failures keep their files.
+//! one then stands for the test, and of the others only the failures keep their files. A failure with a new cause
+//! stands for it at once, and the test goes on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -177,26 +178,65 @@ impl ImageTest {
     pub(crate) fn observe(&mut self, campaign: &Campaign<'_>) {
         let log = self.log(campaign);
         let has_failed = log.trials.iter().any(|trial| trial.result == RunResult::Fail);
-        if self.stage == Stage::Testing && (has_failed || log.stopped_by().is_some()) {
+        let has_failed_recording =
+            log.trials.iter().any(|trial| trial.result == RunResult::Fail && trial.cut.is_none());
+        let must_stop = has_failed_recording || (has_failed && campaign.batch.fail_fast);
+        if self.stage == Stage::Testing && (must_stop || log.stopped_by().is_some()) {
             self.stage = Stage::Decided;
         }
     }
 
-    /// Returns the result, once, as soon as it is known. A failure doesn't wait for the other runs.
+    /// Returns the next result that is known: a failure with a new cause or, if there was none, the result at the end.
     pub(crate) fn take_result(
         &mut self,
         campaign: &mut Campaign<'_>,
     ) -> anyhow::Result<Option<ImageResult>> {
-        if self.stage == Stage::Concluded
-            || (self.stage == Stage::Testing && !self.has_ended(campaign))
-        {
+        if self.stage == Stage::Concluded {
+            return Ok(None);
+        }
+        if let Some(name) = self.new_failure(campaign) {
+            return Ok(Some(self.show(&name, campaign)));
+        }
+        if self.stage == Stage::Testing && !self.has_ended(campaign) {
             return Ok(None);
         }
         self.stage = Stage::Concluded;
 
         let result = self.conclude(campaign);
         campaign.discard(&|run| self.has_run(&run.id) && run.crash_images.is_none())?;
-        Ok(Some(result))
+        Ok(result)
+    }
+
+    /// Returns a run that failed in a way that we have not shown yet, by name.
+    fn new_failure(&self, campaign: &Campaign<'_>) -> Option<String> {
+        let is_new = |run: &&RunRecord| {
+            self.has_run(&run.id)
+                && run.result == RunResult::Fail
+                && run.crash_images.is_none()
+                && campaign.log.attempts(&run.name).any(|trial| !trial.is_familiar)
+        };
+        campaign.records.iter().find(is_new).map(|run| run.name.clone())
+    }
+
+    /// Lets the run with this name stand for the test.
+    fn show(&self, name: &str, campaign: &mut Campaign<'_>) -> ImageResult {
+        let coverage = images::coverage(&self.log(campaign)).unwrap_or_default();
+        let took = micros(campaign.elapsed().saturating_sub(self.began));
+        let is_first = self.shown(campaign).next().is_none();
+
+        let run = campaign.records.iter_mut().find(|run| run.name == name).expect("it was kept");
+        run.crash_images = Some(coverage);
+        if is_first {
+            campaign.runs.link_title(run);
+        }
+        ImageResult::Run(Box::new(run.clone()), took)
+    }
+
+    fn shown<'a>(&self, campaign: &'a mut Campaign<'_>) -> impl Iterator<Item = &'a mut RunRecord> {
+        campaign
+            .records
+            .iter_mut()
+            .filter(|run| self.has_run(&run.id) && run.crash_images.is_some())
     }
 
     fn has_ended(&mut self, campaign: &Campaign<'_>) -> bool {
@@ -211,39 +251,35 @@ impl ImageTest {
         self.upcoming.is_none()
     }
 
-    fn conclude(&self, campaign: &mut Campaign<'_>) -> ImageResult {
+    fn conclude(&self, campaign: &mut Campaign<'_>) -> Option<ImageResult> {
         let log = self.log(campaign);
         let summary = self.judge(&log, campaign);
         let findings = findings::from_log(&log, &campaign.runs);
         findings::write_pages(&findings, &summary.runs, &campaign.runs);
         let coverage = images::coverage(&log);
 
+        if self.shown(campaign).next().is_some() {
+            self.shown(campaign)
+                .for_each(|run| run.crash_images = Some(coverage.clone().unwrap_or_default()));
+            return None;
+        }
+
         // Among runs that passed, the last one that was kept is an image.
         let is_cut_short = campaign.batch.is_interrupted() && summary.result != RunResult::Fail;
         let is_shown =
             |run: &RunRecord| findings.first().is_none_or(|finding| finding.run == run.name);
-        let mut own =
-            campaign.records.iter_mut().filter(|run| self.has_run(&run.id) && !is_cut_short);
+        let mut own = campaign.records.iter().filter(|run| self.has_run(&run.id) && !is_cut_short);
         if let Some(worst) = own.rfind(|run| run.result == summary.result && is_shown(run)) {
-            worst.crash_images = Some(coverage.unwrap_or_default());
-            let worst = worst.clone();
-            campaign.runs.link_title(&worst);
-            return ImageResult::Run(
-                Box::new(worst),
-                micros(campaign.elapsed().saturating_sub(self.began)),
-            );
+            return Some(self.show(&worst.name.clone(), campaign));
         }
 
         let why = summary.exit_reason;
         if !is_cut_short && coverage.is_some_and(|images| images.images == 0) {
             let obstacle = Obstacle::Target(why);
-            return ImageResult::NoImages(Untested {
-                name: self.id.to_string(),
-                is_partial: false,
-                obstacle,
-            });
+            let untested = Untested { name: self.id.to_string(), is_partial: false, obstacle };
+            return Some(ImageResult::NoImages(untested));
         }
-        ImageResult::Unfinished(why)
+        Some(ImageResult::Unfinished(why))
     }
 
     /// Judges the test's runs apart from the rest of the suite, which answers for the required assertions.

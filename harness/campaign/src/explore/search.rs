@@ -1,4 +1,4 @@
-//! The strategy for `explore`: it runs the standard suite's schedule, and then the explorer's own plans.
+//! The strategy for `explore`: it gives the standard suite's schedule half of the budget, and then runs the explorer's own plans.
 
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, RunResult, SuitePlan};
@@ -20,11 +20,12 @@ impl Explorer<'_> {
     /// Runs plans until a limit is reached.
     pub fn run(self, campaign: &mut Campaign<'_>) -> anyhow::Result<(ExploreReport, RunResult)> {
         let standard = self.planner.has_live_plans().then(|| self.planner.standard.clone());
-        let mut schedule = Schedule::new(standard, None);
+        let budget = self.options.budget;
+        let mut schedule =
+            Schedule::new(standard, Seed(campaign.log.header.seed), Some(budget / 2));
         schedule.attempts_max = 1 + REPETITIONS_MAX;
         schedule.take_over(campaign);
 
-        let budget = self.options.budget;
         let mut search = Search { schedule, explorer: self };
         search.learn(campaign)?;
         search.schedule.advance(campaign)?;
@@ -70,14 +71,12 @@ impl Search<'_> {
             return plan;
         }
 
-        // A search must not pass with less evidence than `splitbrain run`.
+        // A search must not pass with less evidence than `splitbrain run --budget`.
         let mut standard = self.schedule.final_goals(campaign, &self.explorer.options.waived);
-        let is_cut_short = |name: &String| {
-            campaign.log.attempts(name).next_back().is_some_and(|it| it.is_cut_short)
+        let is_unfinished = |name: &String| {
+            campaign.log.attempts(name).next_back().is_none_or(|it| it.is_cut_short)
         };
-        if !standard.incomplete.is_empty()
-            || standard.goals.iter().any(|goal| is_cut_short(&goal.name))
-        {
+        if standard.goals.iter().any(|goal| is_unfinished(&goal.name)) {
             let why = "the standard suite did not finish; raise --budget, or continue the search";
             standard.add_gap(Cause::FaultMissed, why);
         }

@@ -15,6 +15,7 @@ use splitbrain_config::usage::usage;
 pub(crate) use splitbrain_record::Dimension;
 use splitbrain_record::{Diagnostic, Leaders, Use};
 use splitbrain_results::input;
+use splitbrain_targets::Settings;
 use splitbrain_targets::description::FileRole;
 use splitbrain_targets::loading::{SPARES, VALUE_SIZE};
 use splitbrain_testbed::machine::KernelFeature;
@@ -80,6 +81,10 @@ pub(crate) enum Need {
     Drift,
     /// The target has a way to promote a node.
     Promote,
+    /// The target has tasks, and the guarantee doesn't skip `maintenance`.
+    Tasks,
+    /// The nodes know each other only by their host names.
+    HostNames,
     /// The user named a previous version.
     Upgrade,
     /// The user also asked for a rollback to that version.
@@ -127,6 +132,9 @@ pub(crate) struct Part {
     /// size.
     parts: Vec<Dimension>,
     pub choose: Choices,
+    /// Further settings for the target. Those for snapshots take precedence.
+    #[serde(skip)]
+    pub settings: Settings,
     pub faults: Vec<Json>,
     pub steps: Vec<StepTemplate>,
 }
@@ -396,22 +404,31 @@ pub(crate) fn check_need(
         Need::Promote => {
             (variant.description.admin.promote.is_some(), "the target has no `promote`")
         }
+        Need::Tasks => (
+            !variant.description.admin.tasks.is_empty()
+                && !variant.guarantee.skip.contains_key("maintenance"),
+            "the target has no `tasks`",
+        ),
+        Need::HostNames => (
+            variant.description.names_peers_by_host(),
+            "the nodes know each other by their addresses",
+        ),
         _ if !has_leader => (false, "the target reports no leader"),
-        Need::KnownLeader => return Ok(()),
-        Need::Failover => {
-            (calibration.fails_over_by(Cause::Kill), "no node took over automatically")
-        }
-        Need::FailoverByCut => {
-            (calibration.fails_over_by(Cause::Cut), "no node took over after a partition")
-        }
-        Need::NoFailoverByCut => {
-            (!calibration.fails_over_by(Cause::Cut), "a node took over after a partition")
-        }
-        Need::ManualFailover => {
-            (calibration.fails_over_by(Cause::Promotion), "no failover needed `promote`")
-        }
+        on_failover => failover_need(on_failover, calibration),
     };
     if is_met { Ok(()) } else { Err(Refusal::unsupported(otherwise)) }
+}
+
+/// Returns whether a store with a leader fails over as needed, and what to say if it doesn't.
+fn failover_need(need: Need, calibration: Calibration) -> (bool, &'static str) {
+    let by = |cause| calibration.fails_over_by(cause);
+    match need {
+        Need::Failover => (by(Cause::Kill), "no node took over automatically"),
+        Need::FailoverByCut => (by(Cause::Cut), "no node took over after a partition"),
+        Need::NoFailoverByCut => (!by(Cause::Cut), "a node took over after a partition"),
+        Need::ManualFailover => (by(Cause::Promotion), "no failover needed `promote`"),
+        _ => (true, ""),
+    }
 }
 
 fn has_file_calls(variant: &Variant, calibration: Calibration) -> bool {

@@ -409,8 +409,10 @@ impl<'a> FaultContext<'a> {
     }
 
     fn check_machine(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
-        let awaits_call =
-            schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
+        let awaits_call = schedule
+            .triggers()
+            .flat_map(|trigger| trigger.sequence())
+            .any(|awaited| awaited.event.call().is_some());
         if awaits_call {
             KernelFeature::HeldCalls.check().map_err(Refusal::Machine)?;
         }

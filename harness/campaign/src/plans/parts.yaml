@@ -61,6 +61,7 @@ choose:
   registers:
     - - &with-swaps { register: { keys: 3, reads: 50, compare-and-sets: 20 } }
       - &without-swaps { register: { keys: 3, reads: 50, compare-and-sets: 0 } }
+  retries: [&retries { idempotent-retry: { again: 50, apart: 60 } }]
   without-leases:
     - - *with-swaps
       - *without-swaps
@@ -75,7 +76,7 @@ choose:
       - watch: { watchers: 3, wait-ms: 150, deletes: 30 }
       - queue: {}
       - bank: {}
-      - idempotent-retry: { again: 50, apart: 60 }
+      - *retries
       - sessions: { consistency: session }
       - deletes: { keys: 30 }
   # These rely on correct clocks.

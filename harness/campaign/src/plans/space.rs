@@ -161,6 +161,15 @@ impl Space {
         let snapshots = value(draw, "snapshots")? && !is_large;
         let snapshots = snapshots && self.allows_snapshots(parts, variant, &workload)?;
         let mut target = self.target(variant, nodes, value(draw, "spare")?, snapshots)?;
+        let mut settings = parts[0].settings.clone();
+        if let Some(frequent) = variant.description.launch.snapshots.as_ref().filter(|_| snapshots)
+        {
+            settings.retain(|name, _| !frequent.set.contains_key(name));
+        }
+        if !settings.is_empty() {
+            target = self.subject.with_settings(&target, &settings);
+        }
+
         let mut rate = value(draw, "rate")?;
         if is_large {
             target = self.with_large_values(variant, &target);

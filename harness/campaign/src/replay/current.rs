@@ -108,6 +108,7 @@ fn is_added_by_search(kind: &Description, name: &str, value: &str) -> bool {
     let mut sets = of_guarantees.chain(of_snapshots).chain([&explore.set]);
 
     ([SPARES, VALUE_SIZE].contains(&name) && kind.general.set.contains_key(name))
+        || explore.vary.contains_key(name)
         || sets.any(|set| set.get(name).is_some_and(|ours| ours == value))
 }
 

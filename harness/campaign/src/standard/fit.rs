@@ -8,7 +8,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
-use splitbrain_history::seed::Seed;
 use splitbrain_record::RequiredEvidence;
 use splitbrain_record::{Obstacle, Use};
 use splitbrain_runner::suite::Run;
@@ -16,6 +15,7 @@ use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_targets::description::FileRole;
 use splitbrain_workloads::WorkloadSpec;
 
+use super::configuration::Configuration;
 use super::coverage::Coverage;
 use super::list::{Instance, TRANSITIONS, Test};
 use super::transition::Transition;
@@ -33,10 +33,13 @@ use crate::subject::Variant;
 const SIZES: [u32; 8] = [3_000, 4_500, 6_700, 10_000, 15_000, 22_000, 33_000, 50_000];
 
 /// A store under one guarantee, and what we have measured so far.
+#[derive(Clone, Copy)]
 pub(super) struct Store<'a> {
     pub space: &'a Space,
     pub variant: &'a Variant,
     pub calibration: Calibration,
+    /// What the test that we fit has drawn.
+    pub configuration: &'a Configuration,
 }
 
 /// What remains of a test. If both fields are `None`, the test is for another kind of store, or
@@ -49,6 +52,26 @@ pub(super) struct Fitted {
 }
 
 impl Store<'_> {
+    /// Fits a test with the configuration that it has `drawn`, unless that would cost it a step. Also returns
+    /// the store as the test then sees it.
+    pub(super) fn fit_drawn<'a>(
+        &'a self,
+        test: &Instance,
+        drawn: Option<&'a Configuration>,
+        coverage: &Coverage,
+    ) -> (Store<'a>, Fitted) {
+        let Some(configuration) = drawn else { return (*self, self.fit(test, coverage)) };
+        let store = Store { configuration, ..*self };
+        let fitted = store.fit(test, coverage);
+        if fitted.obstacle.is_none() {
+            return (store, fitted);
+        }
+
+        let usual = self.fit(test, coverage);
+        let steps = |fitted: &Fitted| fitted.run.as_ref().map(|run| run.steps.len());
+        if steps(&fitted) < steps(&usual) { (*self, usual) } else { (store, fitted) }
+    }
+
     pub(super) fn fit(&self, instance: &Instance, coverage: &Coverage) -> Fitted {
         let test = instance.template;
         if !self.meets(&test.needs) {
@@ -63,8 +86,9 @@ impl Store<'_> {
             return Fitted { run: None, obstacle: refusal.map(|refusal| obstacle(refusal, test)) };
         }
 
-        let mut shape = Part::shape(&test.name, test.choose.clone());
+        let mut shape = Part::shape(&test.name, self.configuration.variables.clone());
         shape.faults.clone_from(&test.faults);
+        shape.settings.clone_from(&self.configuration.settings);
         shape.choose.extend(self.variables(test));
         for (name, value) in instance.victim.iter().flat_map(Victim::variables) {
             shape.choose.insert(name.to_string(), vec![value]);
@@ -205,7 +229,7 @@ impl Store<'_> {
             return Vec::new();
         }
 
-        let size = self.variant.base.target.nodes;
+        let size = self.configuration.nodes;
         let nodes: Vec<Json> = NodeId::first(size).map(|node| json!(node)).collect();
         let leader = [json!("leader")];
         let possible_leaders =
@@ -214,6 +238,10 @@ impl Store<'_> {
         let faults = copy_for_each(&step.faults, "$every-node", &nodes);
         let faults = copy_for_each(&faults, "$every-size", &SIZES.map(Json::from));
         let copies = copy_for_each(&[faults], "$each", possible_leaders);
+
+        let smallest = self.variant.sizes.iter().min().copied().unwrap_or(size);
+        let surplus = vec![json!("follower"); size.saturating_sub(smallest).into()];
+        let copies = copy_for_each(&copies, "$each-surplus", &surplus);
 
         let tasks = self.variant.description.admin.tasks.keys();
         let tasks: Vec<Json> = tasks.map(|name| literal(name.as_str())).collect();
@@ -262,7 +290,7 @@ impl Store<'_> {
             ("log-files", json!(log_files)),
             ("installing", installing),
             ("has-spare", json!(self.meets(&[Need::Spare]))),
-            ("newcomer", json!(NodeId(base.target.nodes + 1))),
+            ("newcomer", json!(NodeId(self.configuration.nodes + 1))),
             ("slowest-clock", json!(format!("{}%", 100 - max_drift(description).min(99)))),
             ("leader", json!(if has_leader { "leader" } else { "n1" })),
             ("follower", json!(if has_leader { "follower" } else { "n2" })),
@@ -279,11 +307,11 @@ impl Store<'_> {
             return Err(needs_nodes(2));
         }
 
-        let names = [self.variant.name.clone(), size_name(self.variant.base.target.nodes)];
+        let names = [self.variant.name.clone(), size_name(self.configuration.nodes)];
         let parts = [vec![shape], self.space.catalog.named(&names)].concat();
 
-        // A fixed seed gives every run the same walk, so that a result can be compared with the last one.
-        let drafted = self.space.draft(&parts, self.calibration, &mut Seed(0).stream("standard"));
+        let rng = &mut self.configuration.seed.stream("standard");
+        let drafted = self.space.draft(&parts, self.calibration, rng);
         let mut run = drafted.map_err(|refusal| obstacle(refusal, test))?;
         run.seed = None;
         run.progress = self.infers_progress(test);

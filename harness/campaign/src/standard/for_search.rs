@@ -40,6 +40,7 @@ impl StandardSuite {
             extent: if is_focused { Extent::Failover } else { Extent::WithoutImages },
             failover,
             repeat: 1,
+            seed: None,
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
         };
@@ -87,7 +88,7 @@ impl StandardSuite {
             .iter()
             .filter(|it| !(is_focused && has_nothing_to_measure(it)))
         {
-            let survey = Survey::new(&self.space, variant, outcomes, self.failover);
+            let survey = self.survey(variant, outcomes);
             // One guarantee's failover is enough to scale a search's plans.
             let is_enough = is_focused && survey.failover != Some(Failover::NotMeasurable);
             needed.push((variant, survey));

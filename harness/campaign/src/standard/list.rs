@@ -69,6 +69,7 @@ pub(crate) struct Test {
     pub(super) uses: Option<Resource>,
     #[schemars(with = "Option<String>")]
     pub(super) any_of: Option<FaultKind>,
+    pub(super) size: Size,
     pub(super) choose: Choices,
     /// Whether `choose` says which workloads to run, or how many.
     #[serde(skip)]
@@ -117,6 +118,17 @@ impl Test {
             None => 3,
         }
     }
+}
+
+/// The cluster sizes that a test may draw.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Size {
+    #[default]
+    Usual,
+    Any,
+    /// One of the tests with this size gets five nodes, and the others the usual size.
+    Large,
 }
 
 /// A standard test, with the process that it hits.

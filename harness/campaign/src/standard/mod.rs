@@ -7,15 +7,18 @@
 //! ```
 //!
 //! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `coverage` spreads the
-//! workloads over them. `survey` decides which are due, and `selection` which of those this machine
+//! workloads over them. `configuration` draws what varies between them, and `rest` goes on after one has failed
+//! early. `survey` decides which are due, and `selection` which of those this machine
 //! runs. `reuse` lets earlier measurements stand in for the first tests. [`StandardSuite`] hands the
 //! tests to a suite's schedule, which a search runs too; see `for_search`.
 
+mod configuration;
 mod coverage;
 mod estimate;
 mod fit;
 mod for_search;
 pub(crate) mod list;
+mod rest;
 mod reuse;
 mod selection;
 pub(crate) mod survey;
@@ -66,6 +69,8 @@ pub struct StandardSuite {
     failover: Option<Time>,
     /// How many times each test runs.
     repeat: u32,
+    /// The seed that draws the tests' configurations. Without one, they have the usual configuration.
+    seed: Option<Seed>,
     /// The earlier outcomes that stand in for measuring tests.
     reused: Outcomes,
     /// The cached result of `assumed_surveys`.
@@ -120,10 +125,11 @@ impl StandardSuite {
             extent: Extent::Whole,
             failover: None,
             repeat,
+            seed: None,
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
         };
-        for survey in suite.surveys(&Outcomes::new(), None) {
+        for survey in suite.surveys(&Outcomes::new()) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
                 let why = survey.scope.untested[0].obstacle.why();
                 let message = format!("the standard suite cannot test this target: {why}");
@@ -134,6 +140,11 @@ impl StandardSuite {
             }
         }
         Ok(suite)
+    }
+
+    /// Lets `seed` draw the tests' configurations.
+    pub(crate) fn with_seed(self, seed: Seed) -> StandardSuite {
+        StandardSuite { seed: Some(seed), ..self }
     }
 
     /// Returns the names of all tests that the suite may have.
@@ -230,7 +241,7 @@ impl StandardSuite {
     /// loads.
     pub(crate) fn essential_later(&self, outcomes: &Outcomes) -> Vec<(String, Duration)> {
         let mut later = Vec::new();
-        for (survey, assumed) in self.surveys(outcomes, None).iter().zip(self.assumed_surveys()) {
+        for (survey, assumed) in self.surveys(outcomes).iter().zip(self.assumed_surveys()) {
             if survey.failover.is_some() || survey.scope.stopped_by.is_some() {
                 continue;
             }
@@ -252,7 +263,7 @@ impl StandardSuite {
         overhead: Duration,
         clusters: usize,
     ) -> Option<Estimate> {
-        let surveys = self.surveys(&self.outcomes(finished), None);
+        let surveys = self.surveys(&self.outcomes(finished));
         if surveys.iter().all(|survey| survey.scope.stopped_by.is_some()) {
             return None;
         }
@@ -277,7 +288,7 @@ impl StandardSuite {
         waived: &[Waiver],
         plan: &mut SuitePlan,
     ) {
-        for survey in self.surveys(&self.outcomes(finished), None) {
+        for survey in self.surveys(&self.outcomes(finished)) {
             let mut scope = self.scope(survey, finished);
             let is_own = |test: &TestId| test.is_standard && test.guarantee == scope.guarantee;
             let has_runs = finished.iter().any(|run| is_own(&run.id.test));
@@ -359,14 +370,20 @@ impl StandardSuite {
     fn assumed_surveys(&self) -> &[Survey] {
         self.assumed.get_or_init(|| {
             let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed()));
-            self.surveys(&outcomes.collect(), Some(FAILOVER_ASSUMED))
+            let outcomes = outcomes.collect();
+            let survey = |variant| {
+                Survey::new(&self.space, variant, &outcomes, Some(FAILOVER_ASSUMED), None)
+            };
+            self.space.subject.variants.iter().map(survey).collect()
         })
     }
 
-    fn surveys(&self, outcomes: &Outcomes, failover: Option<Time>) -> Vec<Survey> {
-        let failover = failover.or(self.failover);
-        let variants = self.space.subject.variants.iter();
-        variants.map(|variant| Survey::new(&self.space, variant, outcomes, failover)).collect()
+    fn surveys(&self, outcomes: &Outcomes) -> Vec<Survey> {
+        self.space.subject.variants.iter().map(|variant| self.survey(variant, outcomes)).collect()
+    }
+
+    fn survey(&self, variant: &Variant, outcomes: &Outcomes) -> Survey {
+        Survey::new(&self.space, variant, outcomes, self.failover, self.seed)
     }
 
     /// Returns each finished test's outcome. A repeated test must have finished all its runs, and
@@ -419,19 +436,16 @@ impl ReadyTest {
     fn plan(&self, space: &Space, variant: &Variant, id: RunId, seed: Seed) -> Proposal {
         let seed = Some(seed.child(&id.to_string()));
         let plan = space.plan(Run { name: self.template.name.clone(), seed, ..self.run.clone() });
+        let drawn = self.configuration.describe(&self.run);
         let mut plan =
-            PlannedRun { observes: self.observes, ..plan.expect("the test was validated") };
+            PlannedRun { observes: self.observes, drawn, ..plan.expect("the test was validated") };
         space.subject.assign(id, &mut plan);
 
         let load =
             if space.subject.given.is_suite { self.run.workload.name() } else { "all-workloads" };
         let mut parts = vec![STANDARD.to_string()];
         parts.extend(self.template.names().cloned());
-        parts.extend([
-            variant.name.clone(),
-            load.to_string(),
-            size_name(variant.base.target.nodes),
-        ]);
+        parts.extend([variant.name.clone(), load.to_string(), size_name(self.configuration.nodes)]);
         Proposal { plan, parts }
     }
 

@@ -124,7 +124,7 @@ impl StandardSuite {
     /// Returns the selected tests that these outcomes allow, and what they rule out.
     fn selected_tests(&self, outcomes: &Outcomes) -> (Vec<Run>, Vec<Untested>) {
         let (mut tests, mut untested) = (Vec::new(), Vec::new());
-        for mut survey in self.surveys(outcomes, None) {
+        for mut survey in self.surveys(outcomes) {
             self.retain_selected(&mut survey.scope);
             untested.extend(survey.scope.untested);
             tests.extend(survey.tests.into_iter().map(|test| test.run));

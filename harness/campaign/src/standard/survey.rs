@@ -1,13 +1,14 @@
 //! Decides which standard tests are due, given the results so far. This is a pure function, so
 //! a resumed command gets the same tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::Capability;
+use splitbrain_history::seed::Seed;
 use splitbrain_record::{
     Effect, FaultRecord, Obstacle, Resources, RunRecord, RunResult, StandardScope, TestId,
     Untested, Use, WaitResult,
@@ -15,6 +16,7 @@ use splitbrain_record::{
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
 
+use super::configuration::{self, Configuration};
 use super::coverage::Coverage;
 use super::fit::{Fitted, Store};
 use super::list::{self, Instance, Measurement, Resource, TESTS, Test};
@@ -96,6 +98,9 @@ pub(crate) struct ReadyTest {
     pub template: &'static Test,
     pub run: Run,
     pub observes: Option<Observation>,
+    /// What `run` was fitted to.
+    pub(super) calibration: Calibration,
+    pub(super) configuration: Configuration,
 }
 
 impl ReadyTest {
@@ -121,12 +126,13 @@ pub(crate) struct Survey {
 
 impl Survey {
     /// Plans stage after stage, until one has not ended. A failover time that is `given` replaces
-    /// the measured one.
+    /// the measured one. Without a `seed`, every test has the usual configuration.
     pub(crate) fn new(
         space: &Space,
         variant: &Variant,
         outcomes: &Outcomes,
         given: Option<Time>,
+        seed: Option<Seed>,
     ) -> Survey {
         let scope = StandardScope {
             guarantee: guarantee_name(&space.subject, variant),
@@ -141,6 +147,7 @@ impl Survey {
         let mut survey =
             Survey { tests: Vec::new(), failover: None, scope, images: None, coverage };
 
+        let drawn = seed.map(|seed| configuration::deal(space, variant, seed)).unwrap_or_default();
         let mut by_stage: Vec<&Test> = TESTS.iter().collect();
         by_stage.sort_by_key(|test| test.stage());
         for stage in by_stage.chunk_by(|test, next| test.stage() == next.stage()) {
@@ -176,12 +183,18 @@ impl Survey {
                 resources: survey.scope.resources,
                 ..Calibration::new(survey.failover, latency)
             };
-            let store = Store { space, variant, calibration };
             for test in stage.iter().flat_map(|test| test.instances(variant)) {
-                survey.add(&test, &store, outcomes);
+                let usual = Configuration::usual(&test, variant, Seed(0));
+                let store = Store { space, variant, calibration, configuration: &usual };
+                let (store, fitted) =
+                    store.fit_drawn(&test, drawn.get(&test.name()), &survey.coverage);
+                survey.add(&test, &store, fitted, outcomes);
             }
         }
 
+        if seed.is_some() && survey.failover.is_some() {
+            survey.list_undrawn(&space.subject, variant);
+        }
         survey.list_workloads(space, variant);
         survey.list_unchecked(variant);
         survey
@@ -230,12 +243,12 @@ impl Survey {
         self.scope.untested.push(Untested { name: name.to_string(), is_partial, obstacle });
     }
 
-    fn add(&mut self, test: &Instance, store: &Store<'_>, outcomes: &Outcomes) {
+    fn add(&mut self, test: &Instance, store: &Store<'_>, fitted: Fitted, outcomes: &Outcomes) {
         let template = test.template;
         let id = test_id(&store.space.subject, store.variant, test);
         let name = id.to_string();
 
-        let Fitted { run, mut obstacle } = store.fit(test, &self.coverage);
+        let Fitted { run, mut obstacle } = fitted;
         if template.images.is_some() && obstacle.is_none() {
             self.images = Some(template);
             self.scope.tests.push(name.clone());
@@ -263,7 +276,35 @@ impl Survey {
 
         let observes = template.measures.map(|measurement| observation(measurement, store));
         self.scope.tests.push(name.clone());
-        self.tests.push(ReadyTest { id, template, run: Run { name, ..run }, observes });
+        self.tests.push(ReadyTest {
+            id,
+            template,
+            run: Run { name, ..run },
+            observes,
+            calibration: store.calibration,
+            configuration: store.configuration.clone(),
+        });
+    }
+
+    /// Lists the values in the target's `vary` that no test has.
+    fn list_undrawn(&mut self, subject: &Subject, variant: &Variant) {
+        let drawn: BTreeSet<(String, String)> =
+            self.tests.iter().flat_map(|test| test.configuration.settings_in(&test.run)).collect();
+
+        for (setting, values) in subject.varied_settings(variant) {
+            for value in values
+                .into_iter()
+                .filter(|value| !drawn.contains(&(setting.clone(), value.clone())))
+            {
+                let obstacle =
+                    Obstacle::Target("no test drew that value, or could run with it".to_string());
+                self.scope.untested.push(Untested {
+                    name: format!("{setting}={value}"),
+                    is_partial: false,
+                    obstacle,
+                });
+            }
+        }
     }
 
     /// Lists the checks that the target rules out in every test.
@@ -370,9 +411,10 @@ fn observation(measurement: Measurement, store: &Store<'_>) -> Observation {
     let tests = list::instances(store.variant);
     let mut clock_tests = tests.filter(|test| test.template.uses == Some(Resource::WallClock));
     let is_open = match measurement {
-        Measurement::Baseline => {
-            clock_tests.any(|test| store.fit(&test, &Coverage::default()).run.is_some())
-        }
+        Measurement::Baseline => clock_tests.any(|test| {
+            let configuration = &Configuration::usual(&test, store.variant, Seed(0));
+            Store { configuration, ..*store }.fit(&test, &Coverage::default()).run.is_some()
+        }),
         Measurement::Failover(_) => store.calibration.resources.wall_clock == Use::Unused,
     };
     if is_open { Observation::ResourcesAndClocks } else { Observation::Resources }

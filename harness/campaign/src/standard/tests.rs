@@ -26,7 +26,7 @@ fn standard(target: Description) -> StandardSuite {
 fn after(target: Description, outcomes: &[Outcome]) -> Survey {
     let suite = standard(target);
     let outcomes = suite.names().into_iter().zip(outcomes.iter().copied()).collect();
-    suite.surveys(&outcomes, None).remove(0)
+    suite.surveys(&outcomes).remove(0)
 }
 
 /// Returns the plans that are due before any run has ended.
@@ -213,9 +213,14 @@ fn whatever_a_target_declares_is_used_under_faults() {
 
     let survey = complete(rich());
 
-    // The audit and the set use these without needing them, and a transaction is a batch too.
-    let implied =
-        [Capability::LocalRead, Capability::List, Capability::AtomicList, Capability::Batch];
+    // The audit, the lock and the set use these without needing them, and a transaction is a batch too.
+    let implied = [
+        Capability::LocalRead,
+        Capability::LockToken,
+        Capability::List,
+        Capability::AtomicList,
+        Capability::Batch,
+    ];
     for capability in declared.into_iter().filter(|declared| !implied.contains(declared)) {
         assert!(survey.coverage.uses(capability), "{capability}");
     }
@@ -283,7 +288,7 @@ fn a_fault_that_may_have_missed_its_transition_is_listed() {
     let suite = standard(rich());
     let missed = Outcome { skipped_a_fault: true, ..passed(Resources::default()) };
     let outcomes = suite.names().into_iter().map(|name| (name, missed)).collect();
-    let survey = suite.surveys(&outcomes, None).remove(0);
+    let survey = suite.surveys(&outcomes).remove(0);
     assert!(why_untested(&survey, TEST).unwrap().contains("skipped fault"));
 }
 
@@ -435,6 +440,78 @@ fn a_measurement_has_proved_wrong_if_it_changes_a_plan_beyond_noise() {
 
     assert!(misled(3).is_empty());
     assert_eq!(misled(5), ["pause"]);
+}
+
+/// Returns the tests that a seed draws for a store with these keys, after the measuring ones.
+fn drawn(keys: &str, seed: u64) -> Survey {
+    let mut target = small(keys);
+    target.launch.run = Description::parse("run: kv {sync} {cache}").unwrap().launch.run;
+    target.general.set.insert("cache".to_string(), target.general.set["sync"].clone());
+    let suite = standard(target).with_seed(Seed(seed));
+    let outcomes = suite.names().into_iter().zip([passed(Resources::default()); 3]).collect();
+    suite.surveys(&outcomes).remove(0)
+}
+
+fn size(test: &ReadyTest) -> u16 {
+    test.run.target.as_ref().unwrap().nodes
+}
+
+#[test]
+fn one_suite_has_every_pair_of_the_listed_values() {
+    for seed in 0..3 {
+        let survey = drawn("explore: { vary: { sync: [a, b, c], cache: [small, large] } }", seed);
+
+        let pair = |test: &ReadyTest| {
+            let mut settings = test.run.target.as_ref()?.all_settings();
+            settings.remove("sync").zip(settings.remove("cache"))
+        };
+        let pairs: BTreeSet<_> = survey.tests[3..].iter().filter_map(pair).collect();
+        assert_eq!(pairs.len(), 6, "{pairs:?}");
+    }
+}
+
+#[test]
+fn a_value_that_no_test_drew_is_listed() {
+    let values: Vec<String> = (0..40).map(|number| format!("v{number}")).collect();
+    let survey = drawn(&format!("explore: {{ vary: {{ sync: [{}] }} }}", values.join(", ")), 1);
+
+    let listed = survey.scope.untested.iter().filter(|test| test.name.starts_with("sync="));
+    assert_eq!(listed.count(), values.len() - survey.tests[3..].len());
+}
+
+#[test]
+fn the_walk_has_five_nodes_unless_the_target_has_a_size_and_the_measurements_never_do() {
+    let free = drawn("about: kv", 1);
+    let walk = free.tests.iter().find(|test| test.run.name == "walk").unwrap();
+    assert_eq!(size(walk), 5);
+    assert!(walk.configuration.describe(&walk.run).contains(&"5 nodes".to_string()));
+    assert!(free.tests[..3].iter().all(|test| size(test) == 3));
+
+    assert!(drawn("nodes: 3", 1).tests.iter().all(|test| size(test) == 3));
+}
+
+#[test]
+fn the_seed_decides_the_walk() {
+    let walk = |seed| faults(&drawn("nodes: 3", seed), "walk");
+
+    assert_eq!(walk(1), walk(1));
+    assert_ne!(walk(1), walk(2));
+}
+
+#[test]
+fn only_nodes_that_know_each_other_by_name_change_their_addresses() {
+    let moves = |peers: &str| {
+        let mut target = small("nodes: 3");
+        target.launch.run =
+            Description::parse(&format!("run: 'kv {{sync}} {{peer}} {peers}'")).unwrap().launch.run;
+        let scope = complete(target).scope;
+        let untested = scope.untested.iter().map(|test| &test.name);
+        scope.tests.iter().chain(untested).any(|name| name == "new-address")
+    };
+
+    assert!(moves("{others.node}:{others.peer.port}"));
+    assert!(!moves("{others.node}:{others.dial}"));
+    assert!(!moves("{all.node}:{all.peer.port} {advertised}"));
 }
 
 #[test]

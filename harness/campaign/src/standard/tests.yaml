@@ -8,6 +8,7 @@
 #   is          the search's names for the test's faults. A guarantee's `skip` accepts them too.
 #   measures    what the later tests learn from this one
 #   uses        a resource without which the faults can't affect a store
+#   size        `any` if the seed may draw the cluster's size. One of the tests with `large` gets five nodes.
 #   any-of      a kind of fault that only has to take effect once, because it may find nothing to act on
 #   progress    what a store that has shown a failover must also have, for the test to require progress
 #   otherwise   the faults to use if the guarantee excepts every step, as it may for the leader
@@ -25,21 +26,23 @@
 #   $peers                the links between nodes, or the links to services if the nodes use no others
 #   $every-size           the fault is copied for sizes from 3 kB to 50 kB
 #   $each-task            the step is repeated for each of the target's tasks
+#   $each-surplus         a follower. The step is repeated until the cluster has its smallest size.
 #   $installing           the event that `source` begins to install a snapshot
 #   $log-files            the pattern in `on-disk.log`, if there is one
 #   $newcomer             the first spare node, if the target `$has-spare`
 #   $slowest-clock        the lowest clock rate that `explore.max-drift` allows
 #
+# If a variable has several options, the first is the usual one, and the seed draws among them; see configuration.rs.
 # A test that chooses neither `if-possible` nor `workloads` gets the least tested workloads first; see coverage.rs.
 
 choose:
   workload: [null]
   if-possible: [[$without-leases, $with-leases]]
   clients: [18]
-  rate: [1R]
-  timeout: [1E + 500ms]
+  rate: [1R, 0.5R, 2R]
+  timeout: [1E + 500ms, 3E + 2s]
   duration: [30E + 90s]
-  snapshots: [false]
+  snapshots: [false, true]
   begins-old: [false]
   upgrade: [null]
 
@@ -281,12 +284,13 @@ tests:
     needs: [store, minority]
     progress: [no-services]
     any-of: partition
+    size: large
     choose:
       workloads: [2]
       clients: [24]
       timeout: [0.5E + 300ms]
       duration: [90E + 90s]
-      snapshots: [true]
+      snapshots: [true, false]
       rest: [0.3E]
     steps:
       - faults: [delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: last-cut } } }]
@@ -308,6 +312,7 @@ tests:
       rate: [2R]
       timeout: [0.5E + 300ms]
       duration: [80E + 90s]
+      snapshots: [false]
       rest: [0.3E]
       first-write: [{ after: [{ event: became-leader }], event: acknowledged-write, node: leader }]
       slow: [{ delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: successor } } } }]
@@ -331,14 +336,26 @@ tests:
           - kill: { node: source, at: 0.5E, until: { trigger: { event: fault-active, label: voter } } }
           - partition: { ...: $successor, trigger: $first-write }
           - $voter
+      # A deposed leader loses power while it replaces the entries that only it has.
+      - needs: [history, file-calls]
+        faults:
+          - partition: { isolate: leader, scope: $peers, action: reject, label: deposed, when: $serving, at-most: $patience, for: 2E + 300ms }
+          - power-failure:
+              node: source
+              trigger: { after: [{ event: fault-healed, label: deposed }], event: file-write, match: $log-files, node: source, nth: 1..3 }
+              at-most: 6E + 3s
+              for: 10ms
+              down: 10ms
 
   # The next four tests go through the same transitions. Here nothing disturbs them, so the clients that wait at a node
   # see what a transition does to its memory.
   - name: transitions
+    size: any
     choose: &transitions { snapshots: [true], spare: [$has-spare], rate: [2R], duration: [60E + 240s], warm-up: [2s] }
     at-each-transition: []
 
   - name: transitions-crash
+    size: any
     choose: *transitions
     at-each-transition: [kill: { node: $subject, ...: $during, for: 10ms }]
 
@@ -375,7 +392,7 @@ tests:
     any-of: pause
     choose: { workloads: [2], clients: [24], timeout: [0.5E + 300ms], duration: [60E + 90s], rest: [0.3E] }
     steps:
-      - repeat: 6
+      - repeat: 5
         faults:
           - partition: { isolate: leader, scope: $peers, action: $hold, when: $serving, at-most: $patience, for: 3.5E }
           - delay: { node: all, scope: $peers, by: 0.25E, for: 3.5E }
@@ -449,13 +466,16 @@ tests:
           - partition: { isolate: all, scope: clients, action: reject, label: done, until: { trigger: { event: fault-healed, label: restart } } }
           - stop: { node: source, label: restart, at: 1E + 500ms, for: 10ms }
 
-  # A follower misses writes and deletes. Clients may only see what it got wrong once it leads, so the last step
-  # leaves it as the only possible successor.
+  # A follower misses writes and deletes. Clients may only see what it got wrong once it leads, so the third step
+  # leaves it as the only possible successor. A deposed leader then needs a snapshot, while its clients still wait for
+  # writes that the others have committed.
   - name: catch-up
     needs: [store]
     choose:
       if-possible: *deletes-first
+      clients: [48]
       rate: [1.5R]
+      timeout: [$lag + 3E + 2s]
       snapshots: [true]
       warm-up: [2s]
     steps:
@@ -465,23 +485,40 @@ tests:
         faults:
           - partition: { isolate: other-follower, scope: $peers, action: $hold, for: 600ms }
           - kill: { node: leader, at: 400ms, for: 1.5E + 500ms }
+      - needs: [history, snapshots, failover-by-cut, minority]
+        faults:
+          - delay: { node: leader, scope: $peers, direction: inbound, by: 200ms, for: 800ms }
+          - partition: { isolate: source, scope: $peers, action: reject, at: 400ms, for: $lag + 2E + 1s }
 
-  # Once the leader is gone too, the cluster depends on the new member. An isolated leader is then asked to remove all
-  # others at once, which it must refuse.
+  # Many stores resolve a peer's name only once.
+  - name: new-address
+    needs: [store, peers, host-names]
+    choose: { workloads: [3] }
+    steps:
+      - faults: [restart: { node: $follower, new-address: true }]
+      - faults: [restart: { node: all, new-address: true, apart: 1E + 500ms }]
+
+  # The removed node returns for a while. Once the leader is gone too, the cluster depends on the new member. An isolated
+  # leader is then asked to remove all others at once, which it must refuse. The cluster ends at its smallest size,
+  # where the audit restarts it and reads before it writes.
   - name: replace-member
     is: [membership]
     needs: [peers, history]
     needs-first-step: true
     any-of: membership
-    choose: { workloads: [3], spare: [true], snapshots: [true], warm-up: [2s] }
+    size: large
+    choose: { workloads: [3], spare: [true], snapshots: [true], warm-up: [2s], duration: [60E + 240s] }
     steps:
       - faults: [membership: { change: replace, node: $follower, for: 4E + 20s }]
+      - faults: [membership: { change: return, node: source, for: 2E + 1s }]
       - needs: [failover]
         faults: [kill: { node: leader, for: 1.5E + 500ms }]
       - needs: [failover-by-cut, minority]
         faults:
           - partition: { isolate: leader, scope: $peers, action: $hold, for: 3E + 1s }
           - membership: { change: abandon, node: source, for: 2E }
+      - needs: [known-leader]
+        faults: [membership: { change: remove, node: $each-surplus, for: 4E + 20s }]
 
   # A follower misses more bytes than fit into one message, and each task rewrites large records. Those are also the
   # ones that a power failure tears.
@@ -499,6 +536,7 @@ tests:
   # The requests of a whole second are held back, and then arrive as fast as the store takes them. That fills its batches,
   # pipelines and queues, and a fault hits before they have drained.
   - name: bursts
+    size: any
     needs: [store, history]
     any-of: partition
     choose:
@@ -562,6 +600,7 @@ tests:
 
   # Bytes are in flight on slow links when their connections break, again and again.
   - name: broken-links
+    size: any
     needs: [store]
     is: [delay, reset, packet]
     choose: { clients: [36] }
@@ -578,6 +617,7 @@ tests:
 
   # A store that opens its log with O_DSYNC never syncs, and one that maps its log never calls write(2).
   - name: disk-errors
+    size: any
     is: [disk-error]
     uses: disks
     any-of: disk-error
@@ -611,27 +651,36 @@ tests:
 
   # The leader first can't receive, and later can't send.
   # An asynchronous replica may send nothing to its leader, so the first cut can be without effect. The rest lets a lease
-  # expire at the deposed leader, although its holder renews it elsewhere.
+  # expire at the deposed leader, although its holder renews it elsewhere. The tasks then run there and at a follower,
+  # either of which may refuse them.
   - name: one-way-partition
+    size: any
     needs: [store]
+    needs-first-step: true
     any-of: partition
     choose: { timeout: [3E], if-possible: *locks-first, rest: [1E + 1500ms] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $peers, direction: inbound, action: $hold, for: 2E + 1s }]
       - faults: [partition: { isolate: $leader, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]
+      - needs: [tasks, failover-by-cut]
+        faults: [task: { name: $each-task, node: source, at: 500ms, for: 2s }]
+      - needs: [tasks, known-leader, peers]
+        faults: [task: { name: $each-task, node: other-follower, at: 100ms, for: 2s }]
     otherwise: [partition: { isolate: $follower, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]
 
   - name: power-failure
+    size: any
     choose: { warm-up: [2s], snapshots: [true] }
     steps:
       - faults: [power-failure: { node: all, for: 500ms }]
       - faults: [power-failure: { node: $leader, for: 500ms }]
     otherwise: [power-failure: { node: $follower, for: 500ms }]
 
-  # Requests wait in the paused leader's sockets, and it serves them when it resumes.
+  # Requests wait in the paused leader's sockets, and it serves them when it resumes. Retries go to its successor.
   - name: pause
+    size: any
     needs: [store]
-    choose: { clients: [36], timeout: [1E + 1s], if-possible: *locks-first }
+    choose: { clients: [36], timeout: [1E + 1s], if-possible: [[$registers, $with-leases, $retries, $without-leases]] }
     steps:
       - faults: [pause: { node: $leader, for: 0.5E + 200ms }]
       - faults: [pause: { node: $each, for: 2E + 1s }]
@@ -647,7 +696,8 @@ tests:
       - needs: [no-known-leader]
         faults: [partition: { bridge: n1, action: reject, for: 3E + 1s }]
 
-  # The node restarts before a later snapshot can replace the damaged one.
+  # The node restarts before a later snapshot can replace the damaged one. The leader then loses power just after a
+  # snapshot of its own.
   - name: snapshot-errors
     is: [io-error]
     needs: [snapshot-files]
@@ -666,6 +716,15 @@ tests:
       - faults: [syscall: { error: EIO, trigger: { event: file-write, match: $snapshot-files }, at-most: $lag + 3s, for: 100ms }, $restart]
       - faults: [syscall: { error: EIO, trigger: { event: file-sync, match: $snapshot-files }, at-most: $lag + 3s, for: 100ms }, $restart]
       - faults: [syscall: { error: EIO, trigger: { event: file-rename, match: $snapshot-files }, at-most: $lag + 1s, for: 100ms }, $restart]
+      - repeat: 2
+        needs: [history, file-calls]
+        faults:
+          - power-failure:
+              node: $leader
+              trigger: { after: [{ event: file-write, match: $snapshot-files, node: $leader }], event: acknowledged-write, nth: 1..4 }
+              at-most: $lag + 3s
+              for: 10ms
+              down: 10ms
 
   # Nothing restarts afterwards, because that would cure a leader that is stuck in the transfer.
   - name: failed-transfer

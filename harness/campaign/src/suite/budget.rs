@@ -142,7 +142,7 @@ fn breakdown(times: &[(String, Duration)], campaign: &Campaign<'_>) -> String {
 }
 
 fn seconds(time: Duration) -> String {
-    format!("{:.0} s", time.as_secs_f64())
+    format!("{:.0} s", time.as_secs_f64().max(1.0))
 }
 
 fn overhead(campaign: &Campaign<'_>) -> Duration {

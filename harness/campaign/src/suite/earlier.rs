@@ -2,7 +2,7 @@
 //!
 //! For example, a suite fails `pause` and `walk`, and `--only pause` then passes. We read those
 //! results from the newest to the oldest, and find that `walk` has still not passed. A pass only makes up for a
-//! failure under the same settings and the same kinds of fault, and not if a known bug appeared in it.
+//! failure under the same settings, the same draw and the same kinds of fault, and not if a known bug appeared in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -80,7 +80,8 @@ impl Earlier {
                 let faults = runs().flat_map(|run| &run.faults).filter(|fault| !fault.optional);
                 let kinds: BTreeSet<FaultKind> = faults.map(|fault| fault.kind).collect();
 
-                let key = (settings.clone(), test.clone());
+                let drawn = runs().next().map(|run| run.drawn.clone());
+                let key = (settings.clone(), test.clone(), drawn);
                 let later = passes.entry(key.clone()).or_default();
                 if has_passed {
                     let is_clean = runs().all(|run| run.known_bugs_seen().is_empty());

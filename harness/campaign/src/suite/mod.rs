@@ -56,7 +56,7 @@ impl<'a> SuiteRun<'a> {
             standard.prefer_own(&campaign.records);
         }
 
-        let schedule = Schedule::new(standard, budget);
+        let schedule = Schedule::new(standard, campaign.batch.origin.seed, budget);
         schedule.take_over(&mut campaign);
         Ok(SuiteRun { campaign, schedule, waived })
     }
@@ -85,7 +85,7 @@ impl<'a> SuiteRun<'a> {
     }
 
     fn run_due_tests(&mut self) -> anyhow::Result<()> {
-        self.schedule.has_new_measurement = true;
+        self.schedule.has_news = true;
         self.campaign.run(&mut self.schedule, Duration::MAX)
     }
 
@@ -99,7 +99,7 @@ impl<'a> SuiteRun<'a> {
         else {
             return Ok(());
         };
-        progress.expect_duration("The earlier measurements may be out of date. Measuring again.");
+        progress.notice("The earlier measurements may be out of date. Measuring again.");
         self.run_due_tests()?;
 
         let SuiteRun { campaign, schedule, .. } = self;
@@ -121,7 +121,7 @@ impl<'a> SuiteRun<'a> {
         }
 
         let names = names.join(", ");
-        progress.expect_duration(&format!(
+        progress.notice(&format!(
             "The new measurements do not confirm the plans of {names}, which no longer count."
         ));
         self.run_due_tests()

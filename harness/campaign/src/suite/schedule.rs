@@ -11,7 +11,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_record::{Rerun, RunId, RunRecord, RunResult, TestId, Untested};
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{
+    Event, ExitCause, ProcessChange, Rerun, RunId, RunRecord, RunResult, TestId, Untested,
+};
 use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -28,7 +31,7 @@ use crate::standard::{Estimate, ImagePlan, Priority, StandardSuite, stands_for};
 pub(crate) struct Schedule {
     pub(super) standard: Option<StandardSuite>,
     /// Whether we must ask the standard suite for the tests that have become due.
-    pub(super) has_new_measurement: bool,
+    pub(super) has_news: bool,
     /// The latest estimate that the user has seen.
     estimate: Option<Estimate>,
 
@@ -80,10 +83,14 @@ pub(super) struct Images {
 
 impl Schedule {
     /// Prepares to run the `standard` tests, and any that are added.
-    pub(crate) fn new(standard: Option<StandardSuite>, budget: Option<Duration>) -> Schedule {
+    pub(crate) fn new(
+        standard: Option<StandardSuite>,
+        seed: Seed,
+        budget: Option<Duration>,
+    ) -> Schedule {
         Schedule {
-            standard,
-            has_new_measurement: true,
+            standard: standard.map(|standard| standard.with_seed(seed)),
+            has_news: true,
             estimate: None,
             tests: Vec::new(),
             is_unsaved: true,
@@ -166,12 +173,16 @@ impl Schedule {
     }
 
     /// Plans the standard tests that the results so far allow.
-    fn plan_standard_tests(&mut self, campaign: &Campaign<'_>) -> anyhow::Result<()> {
+    fn plan_standard_tests(&mut self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
         let Some(standard) = &self.standard else { return Ok(()) };
         let outcomes = standard.outcomes(&campaign.records);
         let mut due = standard.due(&outcomes, campaign.batch.origin.seed);
-        due.tests
-            .retain(|(test, _)| self.tests.iter().all(|known| known.plan().id != test.plan.id));
+        let is_new = |(test, _): &(Proposal, Priority)| {
+            self.tests.iter().all(|known| known.plan().id != test.plan.id)
+        };
+        due.tests.retain(is_new);
+        let mut rests = standard.rests(&campaign.records, campaign.batch.origin.seed);
+        rests.retain(is_new);
 
         if let Some(budget) = &mut self.budget {
             budget.unplanned = standard.essential_later(&outcomes);
@@ -181,7 +192,7 @@ impl Schedule {
                 standard.estimate(&campaign.records, overhead, campaign.clusters())
             && estimate.is_news(self.estimate.as_ref())
         {
-            self.progress.expect_duration(&estimate.to_string());
+            self.progress.notice(&estimate.to_string());
             self.estimate = Some(estimate);
         }
 
@@ -189,16 +200,22 @@ impl Schedule {
         self.images.planned.extend(due.images.iter().map(|test| test.id.clone()));
         due.images.retain(|test| campaign.records.iter().all(|run| !stands_for(run, &test.id)));
         self.images.waiting.extend(due.images);
+
+        due.tests.extend(rests);
+        let plans: Vec<PlannedRun> = due.tests.iter().map(|(test, _)| test.plan.clone()).collect();
+        campaign.batch.targets.add(&plans, 1)?;
         self.add(due.tests, campaign)
     }
 
-    /// Returns whether every test has started, and leaves room for other runs beside it.
+    /// Returns whether every test that has time for it has started, and leaves room for other runs beside it.
     pub(crate) fn has_started_all(&self, campaign: &Campaign<'_>) -> bool {
         let has_started = |test: &Test| {
             if test.measures() {
                 campaign.record(&test.name).is_some()
             } else {
-                !campaign.is_due(&test.name)
+                let is_left_out =
+                    |budget: &Budget| !budget.is_required(test) && !budget.fits(test, campaign);
+                !campaign.is_due(&test.name) || self.budget.as_ref().is_some_and(is_left_out)
             }
         };
         self.tests.iter().all(has_started) && !self.is_test_alone(campaign)
@@ -270,7 +287,7 @@ impl Schedule {
     /// Concludes the current test of crash images if it has ended, and begins the next.
     fn advance_images(&mut self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
         loop {
-            if let Some(test) = &mut self.images.current
+            while let Some(test) = &mut self.images.current
                 && let Some(result) = test.take_result(campaign)?
             {
                 self.is_unsaved = true;
@@ -338,13 +355,13 @@ impl Schedule {
 impl Strategy for Schedule {
     fn advance(&mut self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
         if !campaign.batch.is_interrupted() {
-            if std::mem::take(&mut self.has_new_measurement) {
+            if std::mem::take(&mut self.has_news) {
                 self.plan_standard_tests(campaign)?;
             }
             if let Some(note) =
                 self.budget.as_mut().and_then(|budget| budget.news(&self.tests, campaign))
             {
-                self.progress.expect_duration(&note);
+                self.progress.notice(&note);
             }
         }
         self.advance_images(campaign)?;
@@ -364,10 +381,18 @@ impl Strategy for Schedule {
         let is_idle = campaign.running().next().is_none();
         let beside = self.next_beside(campaign).map(|test| test.proposal.clone());
         let beside = beside.or_else(|| self.next_image(campaign));
-        let test = match beside {
+        let mut test = match beside {
             None if is_idle => self.next_alone(campaign)?.proposal.clone(),
             beside => beside?,
         };
+
+        // A measurement must be of the store as it comes back by itself.
+        let plan = &mut test.plan;
+        plan.outlasts_crashes = plan.id.test.is_standard
+            && plan.imaging.is_none()
+            && plan.observes.is_none()
+            && !campaign.batch.fail_fast;
+
         if let Some(budget) = &mut self.budget {
             budget.begin(&test.plan.name(), campaign.elapsed());
         }
@@ -388,8 +413,19 @@ impl Strategy for Schedule {
         let target = job.target_record.clone();
         self.live.update(turn, move |shown| shown.run_begins(number, total, &plan, &target));
 
-        let live = self.live.clone();
+        let (live, progress) = (self.live.clone(), self.progress.clone());
+        let (name, goes_on) = (job.plan.name(), job.plan.outlasts_crashes);
         job.listener = Box::new(move |at, event, ok| {
+            if let Some(Event::Process {
+                node,
+                change: ProcessChange::Exited { status, cause: ExitCause::Crash },
+                ..
+            }) = event
+                && goes_on
+            {
+                progress.notice(&format!("In {name}, {node} has crashed ({status})."));
+            }
+
             let event = event.cloned();
             live.update(turn, move |shown| shown.event(at, event.as_ref(), ok));
         });
@@ -400,7 +436,7 @@ impl Strategy for Schedule {
             return test.assess(campaign, run);
         }
         if let Some(standard) = self.standard.as_ref().filter(|_| run.plan.observes.is_some()) {
-            self.has_new_measurement = true;
+            self.has_news = true;
             run.trial.standard = Some(standard.outcome(&run.record));
         }
         Files::Keep
@@ -431,6 +467,7 @@ impl Strategy for Schedule {
             campaign.set_aside(&trial.name);
         } else {
             self.progress.run_ends(record, trial.took);
+            self.has_news |= record.result == RunResult::Fail;
             campaign.batch.stop_if_failed(record);
         }
         self.live.finish(turn);

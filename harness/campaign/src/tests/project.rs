@@ -81,7 +81,7 @@ impl Done {
 struct Notes(Mutex<Vec<String>>);
 
 impl Progress for Notes {
-    fn expect_duration(&self, note: &str) {
+    fn notice(&self, note: &str) {
         self.0.lock().push(note.to_string());
     }
 }

@@ -60,15 +60,29 @@ fn a_search_runs_the_suite_s_tests_and_then_its_own_plans() {
 
     let search = project.explore(&standard(), passes).unwrap().names();
 
-    assert_eq!(search[..suite.len()], suite);
+    let sorted =
+        |names: &[String]| names.iter().cloned().collect::<std::collections::BTreeSet<_>>();
+    assert_eq!(sorted(&search[..suite.len()]), sorted(&suite));
     assert_eq!(search[suite.len()], "explored-0001");
 }
 
 #[test]
-fn a_search_cannot_pass_without_each_standard_test() {
+fn a_search_leaves_half_of_its_budget_to_its_own_plans() {
+    let project = Project::new(&[]);
+    let suite = project.run(&standard(), passes).unwrap().names();
+
+    let search =
+        project.explore(&Args { budget: Some(140), ..standard() }, passes).unwrap().names();
+
+    let opening = search.iter().filter(|name| suite.contains(name)).count();
+    assert!(opening < suite.len() && search.contains(&"explored-0001".to_string()), "{search:?}");
+}
+
+#[test]
+fn a_search_cannot_pass_without_the_essential_tests() {
     let project = Project::new(&[]);
 
-    let hurried = project.explore(&Args { budget: Some(40), ..standard() }, passes).unwrap();
+    let hurried = project.explore(&Args { budget: Some(20), ..standard() }, passes).unwrap();
     assert_eq!(hurried.result(), Undecided);
     assert!(hurried.reason().contains("the standard suite did not finish"), "{}", hurried.reason());
 

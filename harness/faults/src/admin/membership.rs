@@ -24,6 +24,7 @@ use splitbrain_testbed::NodeChange;
 use tokio::time::sleep;
 
 use super::abandon::{AbandonAction, names};
+use super::former_member::ReturnAction;
 use crate::reservations::Reservation;
 use crate::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
@@ -45,7 +46,7 @@ pub struct Membership {
     /// The kind of change.
     pub change: ChangeKind,
     /// The member to remove or replace. With `abandon`, the member that stays. With `add`, a spare
-    /// or a former member; by default the next spare.
+    /// or a former member; by default the next spare. With `return`, a former member.
     pub node: Option<Selector>,
     /// Whether the test fails unless the change completes within `for` or, without `for`, before the load ends.
     /// Without this, a change that the store refuses leaves the test undecided.
@@ -65,6 +66,8 @@ pub enum ChangeKind {
     Replace,
     /// Asks one member to remove all others at once, without waiting for each removal.
     Abandon,
+    /// Starts a former member on its old data for a while, without adding it.
+    Return,
 }
 
 impl fmt::Display for ChangeKind {
@@ -74,6 +77,7 @@ impl fmt::Display for ChangeKind {
             ChangeKind::Remove => "remove",
             ChangeKind::Replace => "replace",
             ChangeKind::Abandon => "abandon all but",
+            ChangeKind::Return => "return",
         })
     }
 }
@@ -93,7 +97,7 @@ impl Fault for Membership {
         let features: &[Feature] = match self.change {
             ChangeKind::Add if self.node.is_some() => &[Feature::Membership],
             ChangeKind::Add | ChangeKind::Replace => &[Feature::Membership, Feature::SpareNode],
-            ChangeKind::Remove | ChangeKind::Abandon => &[Feature::Membership],
+            ChangeKind::Remove | ChangeKind::Abandon | ChangeKind::Return => &[Feature::Membership],
         };
         let blocks_clients = matches!(self.change, ChangeKind::Remove | ChangeKind::Replace);
         Needs {
@@ -121,12 +125,18 @@ impl Fault for Membership {
             ChangeKind::Remove => "remove",
             ChangeKind::Replace => "replace",
             ChangeKind::Abandon => "abandon",
+            ChangeKind::Return => "return",
         })
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let (message, help) = match (self.change, &self.node) {
             (ChangeKind::Add, None | Some(Selector::Node(_))) => return Vec::new(),
+            (ChangeKind::Return, Some(Selector::Node(_) | Selector::Source)) => return Vec::new(),
+            (ChangeKind::Return, _) => (
+                "`return` needs a node that was removed".to_string(),
+                "name it, or write `node: source` in the step after its removal",
+            ),
             (ChangeKind::Add, Some(_)) => (
                 "`add` needs a node that is not a member".to_string(),
                 "remove `node`, or name one such as `n4`",
@@ -148,7 +158,7 @@ impl Fault for Membership {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let members: BTreeSet<NodeId> = view.nodes.iter().copied().collect();
         let selected = self.node.as_ref().map(|node| node.pick_one(view, rng)).transpose()?;
-        let is_added = self.change == ChangeKind::Add;
+        let is_added = matches!(self.change, ChangeKind::Add | ChangeKind::Return);
         if let Some(node) = selected
             && members.contains(&node) == is_added
         {
@@ -166,6 +176,10 @@ impl Fault for Membership {
             }
             (ChangeKind::Remove, member) => (None, member),
             (ChangeKind::Replace, member) => (Some(view.free_spare()?), member),
+            (ChangeKind::Return, node) => {
+                let node = node.expect("validation requires `node`");
+                return Ok(ResolvedFault::new(vec![node], ReturnAction::new(node)));
+            }
             (ChangeKind::Abandon, stays) => {
                 let stays = stays.expect("validation requires `node`");
                 return Ok(ResolvedFault::new(vec![stays], AbandonAction::new(stays, members)));

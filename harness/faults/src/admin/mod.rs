@@ -3,6 +3,7 @@
 
 mod abandon;
 pub(crate) mod command;
+mod former_member;
 pub(crate) mod membership;
 pub(crate) mod promote;
 pub(crate) mod restore;

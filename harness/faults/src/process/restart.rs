@@ -31,6 +31,9 @@ pub struct Restart {
     /// The target's settings to change on these nodes for good, such as `version` or `program`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub set: Settings,
+    /// Whether each node comes back at another IP address, under the same host name.
+    #[serde(default, rename = "new-address", skip_serializing_if = "is_default")]
+    pub new_address: bool,
     /// How long each node stays down.
     #[serde(default, skip_serializing_if = "is_default")]
     pub down: Time,
@@ -46,12 +49,23 @@ impl Fault for Restart {
     fn examples() -> Vec<Self> {
         let pause = Time::from_millis(50);
         let set = Settings::new();
-        vec![Restart { node: Selector::All, set, down: pause, apart: pause, order: Vec::new() }]
+        vec![Restart {
+            node: Selector::All,
+            set,
+            new_address: false,
+            down: pause,
+            apart: pause,
+            order: Vec::new(),
+        }]
     }
 
     fn needs(&self) -> Needs {
         let features: &[Feature] =
             match (self.set.is_empty(), restart_order::needs_leader(&self.order)) {
+                (_, false) if self.new_address => &[Feature::OwnProcesses, Feature::Packets],
+                (_, true) if self.new_address => {
+                    &[Feature::OwnProcesses, Feature::Packets, Feature::Leader]
+                }
                 (true, false) => &[Feature::Supervision],
                 (true, true) => &[Feature::Supervision, Feature::Leader],
                 (false, false) => &[Feature::OwnProcesses],
@@ -74,6 +88,7 @@ impl Fault for Restart {
                 format!("{name}={value}")
             });
         }
+        parameters.extend(self.new_address.then(|| "new address".to_string()));
         [parameters, restart_order::describe_parameters(&self.order)].concat()
     }
 
@@ -117,17 +132,23 @@ impl RestartAction {
         };
 
         ctx.change(node, NodeChange::Configure(self.step.set.clone())).await?;
+        if self.step.new_address {
+            ctx.change(node, NodeChange::Move).await?;
+        }
         period.continues_after(self.step.down.duration()).await;
         ctx.change(node, NodeChange::Restart).await?;
 
         let new = self.identify(ctx, node).await?;
+        if self.step.new_address && old.configuration.address == new.configuration.address {
+            return Ok(Err(NoEffect(format!("{node} kept its address"))));
+        }
         let restarted = evidence_of_restarts(&[(node, Some(exit))], &old_process, ctx).await;
         Ok(restarted.and_then(|lines| Ok(lines.concat() + &describe_change(node, &old, &new)?)))
     }
 
     async fn identify(&self, ctx: &FaultContext<'_>, node: NodeId) -> anyhow::Result<Identity> {
         // Hashing a program takes time, which a plain restart can save.
-        if self.step.set.is_empty() {
+        if self.step.set.is_empty() && !self.step.new_address {
             return Ok(Identity::default());
         }
         Ok(Identity { configuration: ctx.configuration(node)?, program: ctx.program(node).await })
@@ -184,6 +205,9 @@ fn describe_change(node: NodeId, old: &Identity, new: &Identity) -> Evidence {
     }
 
     let mut text = String::new();
+    if let Some((old, new)) = before.address.zip(after.address).filter(|(old, new)| old != new) {
+        text += &format!(", address {old} -> {new}");
+    }
     if !before.version.is_empty() {
         text += &format!(", version {} -> {}", before.version, after.version);
     }

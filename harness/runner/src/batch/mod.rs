@@ -35,8 +35,8 @@ use crate::suite::plan::PlannedRun;
 pub trait Progress: Send + Sync {
     /// Names tests that may be planned later, so that the display can leave room for them.
     fn expect_names(&self, _names: &[String]) {}
-    /// Tells the user how long the remaining runs will take, in a sentence.
-    fn expect_duration(&self, _estimate: &str) {}
+    /// Tells the user something that can't wait for a result, such as how long the remaining runs will take.
+    fn notice(&self, _sentence: &str) {}
     /// Announces the runs that were just planned.
     fn batch_begins(&self, _runs: &[PlannedRun]) {}
     /// Announces a run. `number` counts from one.

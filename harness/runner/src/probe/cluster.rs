@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Value};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::temporary;
@@ -14,6 +13,7 @@ use crate::run::phases::startup::preflight::preflight;
 use crate::run::phases::startup::ready::await_ready;
 use crate::run::shared::context::Run;
 use crate::suite::plan::PlannedRun;
+use splitbrain_testbed::cluster::WrongCall;
 
 /// Checks that `plan`'s cluster becomes ready. Returns the store's name and version.
 pub fn identify(pool: &Pool, plan: &PlannedRun) -> anyhow::Result<String> {
@@ -55,7 +55,9 @@ pub(super) fn with_running<T>(
     plan: &PlannedRun,
     inspect: impl AsyncFnOnce(&Run<'_>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    const NOT_STARTED: &str = "the store did not start";
+    let not_started = |error: anyhow::Error| {
+        if error.is::<WrongCall>() { error } else { error.context("the store did not start") }
+    };
 
     let plans = std::slice::from_ref(plan);
     let target = Targets::open(plans, 1)?.get(plan).target.clone();
@@ -73,10 +75,10 @@ pub(super) fn with_running<T>(
     let mut has_started = false;
     let result = pool.block_on(async {
         let (recording, started) = begin(plans, None, context).await?;
-        let run = started.context(NOT_STARTED)?;
+        let run = started.map_err(not_started)?;
 
         let inspection = async {
-            await_ready(run.main_workload()).await.context(NOT_STARTED)?;
+            await_ready(run.main_workload()).await.map_err(not_started)?;
             has_started = true;
             inspect(&run).await
         };

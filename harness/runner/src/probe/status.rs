@@ -15,6 +15,7 @@ use splitbrain_targets::role;
 use super::fields::{self, is_named};
 
 const LEADER_WORDS: [&str; 5] = ["lead", "primary", "master", "coordinator", "head"];
+const MEASURE_WORDS: [&str; 5] = ["seconds", "time", "offset", "count", "changes"];
 const ROLE_WORDS: [&str; 3] = ["role", "state", "mode"];
 
 /// The keys whose values are counters, with words that stores use in their names.
@@ -107,7 +108,8 @@ impl Statuses<'_> {
 
         // A term of 1 looks just like a leader named 1, and a seed node's address never changes.
         let is_unmistakable = known.is_none() && names.len() > 1 && first.parse::<u64>().is_err();
-        if !is_named(at, &LEADER_WORDS) && !is_unmistakable {
+        // So does the time since the last message from the leader.
+        if (!is_named(at, &LEADER_WORDS) && !is_unmistakable) || is_named(at, &MEASURE_WORDS) {
             return None;
         }
 

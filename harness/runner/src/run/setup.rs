@@ -81,6 +81,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         is_recorded: plan.is_recorded(),
         duration: micros(plan.duration.duration()),
         listed_faults: plan.listed_faults(),
+        drawn: plan.drawn.clone(),
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(description.timeouts().settle),
         convergence_timeout: convergence_timeout(plan, description),

@@ -134,7 +134,7 @@ fn with_short_commands(key: &str, value: &Json) -> Json {
 }
 
 /// Returns the number of the first line in `text` that has this key.
-pub(super) fn line_of(text: &str, key: &str) -> usize {
+pub(super) fn line_of(text: &str, key: &str) -> Option<usize> {
     let prefix = format!("{key}:");
-    1 + text.lines().position(|line| line.trim_start().starts_with(&prefix)).unwrap_or(0)
+    Some(1 + text.lines().position(|line| line.trim_start().starts_with(&prefix))?)
 }

@@ -139,7 +139,9 @@ pub(super) fn main(args: &Args) -> CommandResult {
 
         let checked = probed.and_then(|_| check(pool, &target, args));
         if let Err(Unfinished { key, error }) = checked {
-            let error = format!("error: {error:#}\n{}", advice(key, &text, args));
+            let error = format!("{error:#}");
+            let advice = advice(key_behind(&error).unwrap_or(key), &text, args);
+            let error = format!("error: {error}\n{advice}");
             return Err(Failure::new(ExitCode::Environment, error));
         }
 
@@ -174,6 +176,20 @@ fn check(pool: &Pool, target: &Json, args: &Args) -> Result<(), Unfinished> {
     checked.map_err(|error| Unfinished { key: key.unwrap_or("like"), error })
 }
 
+/// Returns the target key that an error points to, if its text leaves no doubt.
+fn key_behind(error: &str) -> Option<&'static str> {
+    let signs = [
+        ("in `grpc.read`", "read"),
+        ("in `grpc.write`", "write"),
+        ("in `status`", "status"),
+        (".proto", "proto"),
+        ("UNIMPLEMENTED", "proto"),
+        ("NOAUTH", "login"),
+        ("UNAUTHENTICATED", "headers"),
+    ];
+    signs.into_iter().find(|(sign, _)| error.contains(sign)).map(|(_, key)| key)
+}
+
 /// Says what to correct, given the target key that the probe suspects and the file's `text`.
 fn advice(key: &str, text: &str, args: &Args) -> String {
     let file = args.file.display();
@@ -184,7 +200,10 @@ fn advice(key: &str, text: &str, args: &Args) -> String {
         Some(driver) if key == "driver" => {
             format!("edit {} so that it talks to your store", driver.display())
         }
-        _ => format!("correct `{key}` at {file}:{}", file::line_of(text, key)),
+        _ => match file::line_of(text, key) {
+            Some(line) => format!("correct `{key}` at {file}:{line}"),
+            None => format!("add `{key}` to the target in {file} (see docs/reference/targets.md)"),
+        },
     };
     format!("next: {step}, then {}", run_command(args))
 }
@@ -301,7 +320,14 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
 /// Builds the target for nodes that the command `run` starts, with the keys that its placeholders
 /// imply.
 fn local_target(run: &str, nodes: u32) -> Json {
-    let mut target = json!({ "nodes": nodes, "run": run });
+    let mut target = json!({ "run": run });
+
+    // A size in the target keeps the standard suite from trying more nodes. A number in the command may be a quorum.
+    let has_number = run.split([' ', '=', ':']).any(|word| ["2", "3"].contains(&word));
+    if has_number || nodes != u32::from(splitbrain_targets::loading::DEFAULT_NODES) {
+        target["nodes"] = nodes.into();
+    }
+
     let names = template::names(run);
 
     // Without `{client}`, an unknown name such as `{address}` is more likely meant as that one.

@@ -16,6 +16,10 @@ use splitbrain_workloads::WorkloadSpec;
 pub struct Exploration {
     /// The settings for all plans: the safest ones, and short timeouts.
     pub set: BTreeMap<String, String>,
+    /// For each of these settings, the values under which the guarantees hold too, such as a store's modes
+    /// and small sizes for its caches. Each standard test draws one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub vary: BTreeMap<String, Vec<String>>,
     /// The guarantees that the plans test in turn. By default there is one: the strongest, under all
     /// faults.
     pub guarantees: Vec<Guarantee>,

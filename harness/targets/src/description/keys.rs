@@ -66,14 +66,17 @@ pub fn scope(path: &[&str]) -> Scope {
         ["disk"] => Scope::Constant(&["folder"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
         | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each" | "urls", _]
-        | ["tasks", _, "steps", _]
-        | ["tasks", _, "observe"]
         | ["kinds", _, "run"] => Scope::Node(&[]),
         ["restore", "save"] | ["restore", "before" | "after", _] => Scope::Node(&["backup"]),
         ["restore", "after", _, key, ..] => scope_in_node_request(key, &["timeout-ms", "backup"]),
         ["process" | "paused"] | ["kubernetes", "url"] => Scope::Node(&[]),
         // Fault commands are like `Node`, plus `{pid}`.
-        ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
+        ["start" | "kill" | "pause" | "resume" | "logs"]
+        | ["tasks", _, "steps", _]
+        | ["tasks", _, "observe"] => FAULT,
+        ["tasks", _, "steps", _, "command"] | ["tasks", _, "observe", "command"] => {
+            Scope::Node(&["timeout-ms", "pid"])
+        }
         ["add" | "promote-learner" | "remove", key, ..] => {
             scope_in_node_request(key, &["timeout-ms", "member"])
         }

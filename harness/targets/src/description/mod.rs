@@ -232,6 +232,28 @@ impl Description {
         template::names_in(&self.own_keys()).into_iter().any(is_wanted)
     }
 
+    /// Returns whether the nodes are told each other's host names, as in `{others.node}:{others.peer.port}`, and
+    /// nothing that would become wrong if a node's address changed.
+    pub fn names_peers_by_host(&self) -> bool {
+        let is_of_others = |owner: &str| {
+            ["all", "others", "spares", "seed", "next", "previous"].contains(&owner)
+                || owner.parse::<splitbrain_history::operation::NodeId>().is_ok()
+        };
+        let is_shared_address = |name: &str| {
+            let words: Vec<&str> = name.split('.').collect();
+            match words[..] {
+                [.., "port" | "node" | "id" | "index" | "kind" | "data" | "folder"] => false,
+                [owner, _, ..] if is_of_others(owner) => true,
+                _ => words.contains(&"advertised"),
+            }
+        };
+
+        let launch = serde_json::json!(self.launch);
+        let text = launch.to_string();
+        ["{all.node}:", "{others.node}:"].iter().any(|list| text.contains(list))
+            && !template::names_in(&launch).into_iter().any(is_shared_address)
+    }
+
     /// Returns the keys as JSON, without the services.
     fn own_keys(&self) -> Json {
         let mut keys = to_json(self);

@@ -100,12 +100,21 @@ impl Testbed for Cluster {
     }
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
+        let mut request = request.clone();
+        if let Some(line) = request.command.as_mut().filter(|line| line.contains("{pid}")) {
+            let process = self
+                .process(node)
+                .await
+                .ok_or_else(|| RequestError::Transient(format!("{node} is down")))?;
+            *line = line.replace("{pid}", &process.pid.to_string());
+        }
+
         // A task proves its success with `observe`. Its responses often lack what we require in
         // responses to clients, so we use the default check.
         let ok = ResponseCheck::default();
         let answer = self
             .target
-            .try_step(&self.topology, request, &ok, node, self.layout.timeouts.command)
+            .try_step(&self.topology, &request, &ok, node, self.layout.timeouts.command)
             .await;
 
         let result = match &answer {
@@ -300,7 +309,9 @@ impl Cluster {
     /// does. Any change that must not overlap with a freeze takes the read lock.
     async fn apply(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         // A fault may outlast its victim's membership.
-        if self.membership(node) == Membership::Outside && !matches!(change, NodeChange::Join) {
+        if self.membership(node) == Membership::Outside
+            && !matches!(change, NodeChange::Join | NodeChange::Return)
+        {
             return Ok(());
         }
 
@@ -318,6 +329,8 @@ impl Cluster {
             NodeChange::AwaitReady => self.await_restart(node).await?,
             NodeChange::Restart => self.restart(node).await?,
             NodeChange::Join => self.join(node).await?,
+            NodeChange::Return => self.start_former_member(node).await?,
+            NodeChange::Move => self.move_node(node).await?,
             NodeChange::Admit => self.set_membership(node, Membership::Member),
             NodeChange::Leave => self.leave(node).await?,
             // Until `Revive`, we blame any exit on the fault rather than counting it as a crash.

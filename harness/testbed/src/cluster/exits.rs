@@ -38,7 +38,7 @@ pub(super) struct ExitLog {
     /// For each process that we killed or stopped, when it was started again; `None` while it is
     /// still down.
     ended: Mutex<BTreeMap<NodeId, Option<Instant>>>,
-    /// The processes that are commands in the user's workload, and so may exit at any time.
+    /// The processes that may exit at any time: the commands in the user's workload, and former members.
     may_exit: Mutex<BTreeSet<NodeId>>,
     pub(super) space: FreeSpace,
 }
@@ -129,6 +129,10 @@ impl ExitLog {
 
     pub(super) fn allow_exits(&self, process: NodeId) {
         self.may_exit.lock().insert(process);
+    }
+
+    pub(super) fn forbid_exits(&self, process: NodeId) {
+        self.may_exit.lock().remove(&process);
     }
 
     pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {

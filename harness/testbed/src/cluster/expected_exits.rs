@@ -177,6 +177,13 @@ impl ExpectedExits {
         self.to_restart.borrow().contains(&node) && !self.kept_down.contains(&node)
     }
 
+    /// Makes a node due for a restart, unless another process has already replaced `pid`.
+    pub(super) fn restart_after_crash(&mut self, node: NodeId, pid: u32) {
+        if self.latest.get(&node) == Some(&pid) {
+            self.to_restart.send_if_modified(|nodes| nodes.insert(node));
+        }
+    }
+
     /// Returns a receiver for the nodes that are down after an allowed exit.
     pub(super) fn watch_restarts(&self) -> watch::Receiver<BTreeSet<NodeId>> {
         self.to_restart.subscribe()

@@ -75,7 +75,7 @@ fn hosts_line(name: &str, ip: IpAddr) -> String {
 }
 
 /// Gives a name another address. The file is mounted over `/etc/hosts`, so we can't swap in a new one.
-fn move_name(file: &Path, name: &str, from: IpAddr, to: IpAddr) -> std::io::Result<()> {
+pub(super) fn move_name(file: &Path, name: &str, from: IpAddr, to: IpAddr) -> std::io::Result<()> {
     let text = std::fs::read_to_string(file)?;
     let text = text.replacen(&hosts_line(name, from), &hosts_line(name, to), 1);
     nofollow::open(file, Access::Update)?.write_all(text.as_bytes())

@@ -44,6 +44,7 @@ impl Cluster {
     /// Starts a node with the same settings as the newest member. We don't wait for it, because it
     /// may not become ready until it has been added.
     pub(super) async fn join(&self, node: NodeId) -> anyhow::Result<()> {
+        self.exits.forbid_exits(node);
         let has_run = self.starts.occasions.lock().contains_key(&node);
         if has_run && self.target.description().admin.rejoin_empty {
             self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
@@ -56,6 +57,14 @@ impl Cluster {
             self.configure(node, settings).await?;
         }
 
+        self.start_node(node).await?;
+        self.set_membership(node, Membership::Joining);
+        Ok(())
+    }
+
+    /// Starts a node that was removed. It is right to exit once it learns that.
+    pub(super) async fn start_former_member(&self, node: NodeId) -> anyhow::Result<()> {
+        self.exits.allow_exits(node);
         self.start_node(node).await?;
         self.set_membership(node, Membership::Joining);
         Ok(())

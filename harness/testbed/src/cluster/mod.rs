@@ -271,7 +271,7 @@ impl Cluster {
             loop {
                 match self.target.check_calls(&self.topology).await {
                     Ok(()) => std::future::pending().await,
-                    Err(RequestError::Permanent(why)) => return anyhow::anyhow!(why),
+                    Err(RequestError::Permanent(why)) => return WrongCall(why).into(),
                     Err(RequestError::Transient(_)) => {
                         tokio::time::sleep(Duration::from_millis(100)).await
                     }
@@ -372,3 +372,8 @@ impl Cluster {
         std::iter::once(node).chain(sidecars.map(|(id, _)| *id)).collect()
     }
 }
+
+/// One of the target's gRPC calls does not fit the store's services.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct WrongCall(String);

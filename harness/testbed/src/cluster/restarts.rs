@@ -1,4 +1,4 @@
-//! Restarts a node after a declared exit or a late safe stop, as a service manager would.
+//! Restarts a node after a declared exit, a late safe stop or a crash that the run outlasts, as a service manager would.
 
 use std::time::Duration;
 
@@ -29,6 +29,11 @@ impl Cluster {
 
         let (error, ..) = select_all(supervisors).await;
         error
+    }
+
+    /// Lets [`Cluster::supervise`] restart a node whose process `pid` has crashed. It still counts as a crash.
+    pub fn restart_after_crash(&self, node: NodeId, pid: u32) {
+        self.owner(node).exits.expected().restart_after_crash(node, pid);
     }
 
     async fn supervise_node(&self, node: NodeId) -> anyhow::Error {

@@ -1,12 +1,16 @@
-//! Changes a node's settings for its later starts, as in an upgrade.
+//! Changes a node's settings or its address for its later starts, as in an upgrade.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::{Occasion, Settings, Target};
 
 use super::Cluster;
+use super::fixed_addresses::move_name;
 use crate::interface::Configuration;
+use crate::linux::namespace::Namespace;
 
 impl Cluster {
     /// Returns the target with a process's current settings.
@@ -21,7 +25,35 @@ impl Cluster {
             list.update(node, |process| process.settings.extend(changed.clone()))
         });
 
-        // A store may have recorded its state in the other files, so we leave those alone.
+        self.update_files(node, &old_files).await
+    }
+
+    /// Gives a node that is down another address. We go on using the first one outside its namespace.
+    pub(super) async fn move_node(&self, node: NodeId) -> anyhow::Result<()> {
+        let namespace = self.shared.proxies.namespace(node);
+        let (namespace, hosts) = namespace
+            .zip(self.topology.hosts_file.as_ref())
+            .with_context(|| format!("{node} has no host name of its own"))?;
+        let old_files = self.target_of(node)?.files(node, &self.topology)?;
+
+        let old = namespace.current_ip();
+        let new = namespace
+            .take_new_address()
+            .with_context(|| format!("cannot give {node} a new address"))?;
+        self.topology.moved.lock().insert(namespace.address().ip().into(), new.into());
+        for process in self.with_sidecars(node) {
+            move_name(hosts, &process.to_string(), old.into(), new.into())
+                .with_context(|| format!("cannot write {}", hosts.display()))?;
+        }
+        self.update_files(node, &old_files).await
+    }
+
+    /// Writes the files whose templates now expand differently. A store may have recorded its state in the others.
+    async fn update_files(
+        &self,
+        node: NodeId,
+        old_files: &BTreeMap<String, String>,
+    ) -> anyhow::Result<()> {
         let mut files = self.target_of(node)?.files(node, &self.topology)?;
         files.retain(|name, text| old_files.get(name) != Some(text));
         self.write_files(node, files).await
@@ -40,6 +72,7 @@ impl Cluster {
         Ok(Configuration {
             settings: target.settings(),
             version: target.version().to_string(),
+            address: self.shared.proxies.namespace(node).as_ref().map(Namespace::current_ip),
             inputs,
         })
     }

@@ -13,7 +13,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
@@ -48,6 +48,9 @@ pub(crate) const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
 /// activate them.
 const NODE_END: Interface = Interface { name: "eth0", index: 100 };
 const SWITCH_END: Interface = Interface { name: "port", index: 101 };
+
+/// Asks the helper to move the node to the four-byte address that follows. Any other byte is a [`SocketKind`].
+const MOVE: u8 = u8::MAX;
 
 /// A kind of socket that the helper can create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,8 +108,10 @@ pub struct Namespace {
 
 #[derive(Debug)]
 struct Helper {
-    /// The node's own loopback address.
+    /// The node's first address, at which we offer its ports on the machine.
     address: RunAddress,
+    /// The addresses that the node has moved to, the current one last.
+    later_addresses: Mutex<Vec<RunAddress>>,
     process: Child,
     sockets: Mutex<SocketSource>,
 }
@@ -184,6 +189,7 @@ impl Namespace {
 
         let helper = Helper {
             address,
+            later_addresses: Mutex::default(),
             process,
             sockets: Mutex::new(SocketSource { stream: sockets, requested: 0 }),
         };
@@ -191,9 +197,36 @@ impl Namespace {
         Ok(Namespace { helper: Arc::new(helper), port: Arc::new(port) })
     }
 
-    /// Returns the node's address.
+    /// Returns the node's first address.
     pub fn address(&self) -> &RunAddress {
         &self.helper.address
+    }
+
+    /// Returns the address that the node has now.
+    pub(crate) fn current_ip(&self) -> Ipv4Addr {
+        self.helper.later_addresses.lock().last().unwrap_or(self.address()).ip()
+    }
+
+    /// Returns where a port on the node's first address is now.
+    pub(crate) fn locate(&self, port: SocketAddr) -> SocketAddr {
+        if port.ip() == self.address().ip() {
+            (self.current_ip(), port.port()).into()
+        } else {
+            port
+        }
+    }
+
+    /// Moves the node to another address, and returns it. Nothing responds at the old one any more.
+    pub(crate) fn take_new_address(&self) -> Result<Ipv4Addr> {
+        let address = RunAddress::take()?;
+        let ip = address.ip();
+
+        // The helper works in order, so the socket confirms the move.
+        let mut sockets = self.helper.sockets.lock();
+        sockets.stream.write_all(&[&[MOVE][..], &ip.octets()].concat())?;
+        sockets.take(SocketKind::Diag)?;
+        self.helper.later_addresses.lock().push(address);
+        Ok(ip)
     }
 
     /// Wraps a command line so that it runs in the namespace.
@@ -240,7 +273,8 @@ impl Namespace {
 pub(crate) fn main() -> ExitCode {
     let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
     let mut harness = UnixStream::from(harness);
-    let served = make(&mut harness).and_then(|port| Ok(serve(&mut harness, port)?));
+    let served =
+        make(&mut harness).and_then(|(port, address)| Ok(serve(&mut harness, port, address)?));
     let Err(error) = served else { return ExitCode::SUCCESS };
 
     // The harness may already be gone.
@@ -248,11 +282,9 @@ pub(crate) fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Moves this process into a new namespace, and returns its port.
-fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
-    let mut octets = [0; 4];
-    harness.read_exact(&mut octets)?;
-    let address = Ipv4Addr::from(octets);
+/// Moves this process into a new namespace, and returns its port and its address.
+fn make(harness: &mut UnixStream) -> Result<(OwnedFd, Ipv4Addr)> {
+    let address = read_address(harness)?;
 
     privileges::gain(privileges::NETWORKS)?;
     unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
@@ -269,7 +301,13 @@ fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
 
     setns(node_namespace, CloneFlags::CLONE_NEWNET)?;
     configure(address).context("cannot configure a network namespace")?;
-    Ok(port)
+    Ok((port, address))
+}
+
+fn read_address(harness: &mut UnixStream) -> io::Result<Ipv4Addr> {
+    let mut octets = [0; 4];
+    harness.read_exact(&mut octets)?;
+    Ok(octets.into())
 }
 
 fn configure(address: Ipv4Addr) -> io::Result<()> {
@@ -281,6 +319,10 @@ fn configure(address: Ipv4Addr) -> io::Result<()> {
     LOOPBACK.route_localnet()?;
     NODE_END.route_localnet()?;
     NODE_END.set_up()?;
+    assign(address)
+}
+
+fn assign(address: Ipv4Addr) -> io::Result<()> {
     NODE_END.add_address(address.into(), 8)?;
     let multicast = Ipv4Addr::new(224, 0, 0, 0);
     NODE_END.add_route(multicast, 4, address)?;
@@ -297,13 +339,22 @@ fn mac_of(address: Ipv4Addr) -> Mac {
     [2, 0, a, b, c, d]
 }
 
-fn serve(harness: &mut UnixStream, port: OwnedFd) -> io::Result<()> {
+fn serve(harness: &mut UnixStream, port: OwnedFd, mut address: Ipv4Addr) -> io::Result<()> {
     harness.write_all(b"ready\n")?;
     descriptor::send(harness, port.as_fd())?;
     drop(port);
 
     let mut byte = [0];
     while harness.read(&mut byte)? > 0 {
+        if byte == [MOVE] {
+            // The routes go with the address.
+            NODE_END.delete_address(address.into(), 8)?;
+            NODE_END.delete_address(ipv6_of(address).into(), 64).ok();
+            address = read_address(harness)?;
+            assign(address)?;
+            continue;
+        }
+
         let socket = SocketKind::ALL[usize::from(byte[0])].open()?;
         descriptor::send(harness, socket.as_fd())?;
     }

@@ -43,6 +43,9 @@ pub(crate) fn told(
 ) {
     let target = words::release_in_full(&words::target_as_given(suite, run));
     doc.paragraph(&format!("{}  ", words::result(run.result)), &format!("{}: {target}", run.name));
+    if !run.drawn.is_empty() {
+        doc.item("  This seed drew: ", &run.drawn.join(", "));
+    }
     if run.result != RunResult::Fail {
         return obstacle(doc, run);
     }

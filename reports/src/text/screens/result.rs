@@ -199,7 +199,7 @@ fn passed(doc: &mut Document, suite: &SuiteRecord, detail: LoadDetail<'_>) {
     let tests: Vec<_> = suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
     let has_canaries = suite.runs.iter().any(|run| run.purpose == Purpose::Canary);
     if !tests.is_empty() {
-        // A later standard test may change settings, but only to make snapshots frequent.
+        // The later standard tests draw other sizes and settings.
         let mut named = tests.clone();
         named.retain(|test| test.resources.is_some() || !test.id.test.is_standard);
         if named.is_empty() {

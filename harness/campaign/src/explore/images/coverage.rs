@@ -55,13 +55,14 @@ fn count_plans<'a>(trials: impl Iterator<Item = &'a Trial>) -> u64 {
     trials.map(|trial| &trial.plan).collect::<BTreeSet<_>>().len() as u64
 }
 
-/// Returns the total run time spent so far on crash images (including recording), and on all other
-/// plans.
+/// Returns the total run time spent so far on crash images (including recording), and on the search's
+/// own plans.
 pub(crate) fn time_spent(log: &Log) -> (Duration, Duration) {
     let sum = |serves_images: bool| {
         let trials = log
             .trials
             .iter()
+            .filter(|trial| !trial.has_part(crate::standard::STANDARD))
             .filter(|trial| (trial.cut.is_some() || is_recording(trial)) == serves_images);
         Duration::from_micros(trials.map(|trial| trial.took.0).sum())
     };

@@ -96,6 +96,10 @@ pub struct PlannedRun {
     pub imaging: Option<Imaging>,
     /// What to find out about the store, for planning later runs. Suites can't set this.
     pub observes: Option<Observation>,
+    /// What the seed drew for a standard test, in words. Suites can't set this.
+    pub drawn: Vec<String>,
+    /// Whether the faults go on after a crash, with the node restarted. Suites can't set this.
+    pub outlasts_crashes: bool,
     /// The thresholds on measured values.
     pub gates: Gates,
     /// The user's checks.
@@ -418,6 +422,8 @@ fn plan(
         sync_before_load: run.sync_before_load.unwrap_or(true),
         imaging: None,
         observes: None,
+        drawn: Vec::new(),
+        outlasts_crashes: false,
         target,
         consistency: run.level(suite),
         levels: run.levels.clone(),

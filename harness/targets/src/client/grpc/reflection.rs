@@ -144,6 +144,7 @@ mod tests {
     use crate::description::Protocol;
 
     /// A server with only the older version, whose service imports one file that it has and one that it lacks.
+    #[expect(clippy::result_large_err, reason = "the transport returns this type")]
     fn serve(path: &str, question: Question) -> Result<Vec<u8>, Response> {
         if !path.contains("v1alpha") {
             return Err(Response::error(Protocol::Grpc, "UNIMPLEMENTED", "unknown service"));

@@ -91,12 +91,13 @@ impl Upstream {
             return self.shared.dial(self.address).await;
         };
 
+        let address = namespace.locate(self.address);
         let socket = tokio::task::spawn_blocking(move || namespace.unconnected()).await??;
         socket.set_nonblocking(true)?;
         let socket = TcpSocket::from_std_stream(socket);
         // Otherwise a client would seem to connect from the acceptor's own address.
         socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-        socket.connect(self.address).await
+        socket.connect(address).await
     }
 }
 

@@ -311,6 +311,11 @@ impl Proxies {
         self.shared.routes().namespaces.insert(node, namespace);
     }
 
+    /// Returns a node's namespace, if it has one.
+    pub(crate) fn namespace(&self, node: NodeId) -> Option<Namespace> {
+        self.shared.namespace(node)
+    }
+
     /// Returns the nodes' network namespaces, if they have any.
     pub fn namespaces(&self) -> BTreeMap<NodeId, Namespace> {
         self.shared.routes().namespaces.clone()
@@ -334,7 +339,7 @@ impl Proxies {
                 Some(namespace) => SockDiag::inside(&namespace)?,
                 None => SockDiag::open()?,
             };
-            self.shared.upstreams.follow(address, table);
+            self.shared.upstreams.follow(address, table, self.shared.namespace(node));
         }
 
         self.shared.routes().followers.spawn(upstreams::poll(Arc::downgrade(&self.shared)));

@@ -17,6 +17,7 @@ use tokio::time::timeout_at;
 
 use super::SharedState;
 use crate::clock::{next_tick, tick};
+use crate::linux::namespace::Namespace;
 use crate::network::diag::SockDiag;
 
 /// How often we check a closed port.
@@ -36,11 +37,12 @@ struct Port {
     is_open: watch::Sender<bool>,
     /// The socket table to look for the listener in, if the port is on this machine.
     table: Option<SockDiag>,
+    namespace: Option<Namespace>,
 }
 
 impl Default for Port {
     fn default() -> Port {
-        Port { is_open: watch::Sender::new(true), table: None }
+        Port { is_open: watch::Sender::new(true), table: None, namespace: None }
     }
 }
 
@@ -55,8 +57,16 @@ impl Upstreams {
         self.ports.lock().entry(address).or_default().is_open.subscribe()
     }
 
-    pub(super) fn follow(&self, address: SocketAddr, table: SockDiag) {
-        self.ports.lock().entry(address).or_default().table = Some(table);
+    pub(super) fn follow(
+        &self,
+        address: SocketAddr,
+        table: SockDiag,
+        namespace: Option<Namespace>,
+    ) {
+        let mut ports = self.ports.lock();
+        let port = ports.entry(address).or_default();
+        port.table = Some(table);
+        port.namespace = namespace;
     }
 
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
@@ -71,11 +81,13 @@ impl Upstreams {
     fn look_up(&self, includes_open: bool) -> io::Result<()> {
         let mut ports = self.ports.lock();
         for (address, port) in ports.iter_mut() {
+            let address =
+                port.namespace.as_ref().map_or(*address, |namespace| namespace.locate(*address));
             let SocketAddr::V4(address) = address else { continue };
             let Some(table) = &mut port.table else { continue };
 
             if includes_open || !*port.is_open.borrow() {
-                let is_open = table.listens(*address)?;
+                let is_open = table.listens(address)?;
                 set(&port.is_open, is_open);
             }
         }

@@ -4,7 +4,7 @@
 //! For example, if followers served all reads but refused all writes before the first fault, then
 //! after the heal we expect a follower to serve reads, but not writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::{NodeId, OpKind, Reply};
 use splitbrain_history::{Micros, Operation};
@@ -83,6 +83,8 @@ type Results = BTreeMap<NodeId, Vec<bool>>;
 pub(super) struct Baseline {
     /// Success rates by operation kind, and by whether the node is a leader.
     shares: BTreeMap<(OpKind, bool), f64>,
+    /// The nodes that served all they were sent in one of those classes, although too few to give a rate.
+    flawless: BTreeSet<((OpKind, bool), NodeId)>,
     whole_load: BTreeMap<OpKind, Results>,
 }
 
@@ -101,10 +103,17 @@ impl Baseline {
             }
         }
 
-        before.retain(|_, results| results.values().flatten().count() >= SAMPLE_MIN);
+        let mut flawless = BTreeSet::new();
+        for (class, results) in
+            before.extract_if(.., |_, results| results.values().flatten().count() < SAMPLE_MIN)
+        {
+            let nodes = results.into_iter().filter(|(_, own)| !own.contains(&false));
+            flawless.extend(nodes.map(|(node, _)| (class, node)));
+        }
+
         let shares =
             before.iter().map(|(class, results)| (*class, lowest_share(results))).collect();
-        Baseline { shares, whole_load }
+        Baseline { shares, flawless, whole_load }
     }
 
     /// Returns the probability that a healthy node would have served an attempt.
@@ -122,7 +131,10 @@ impl Baseline {
         let own = self.whole_load.get(&attempt.kind).and_then(|all| all.get(&attempt.node));
         let may_serve = || own.is_none_or(|own| share(own) >= SHARE_MIN);
         let is_open = self.shares.is_empty() && attempt.role != Role::Follower && may_serve();
-        if is_open { 1.0 } else { self.expected(attempt) }
+        let class = (attempt.kind, attempt.role == Role::Leader);
+        let was_flawless =
+            attempt.role != Role::Silent && self.flawless.contains(&(class, attempt.node));
+        if is_open || was_flawless { 1.0 } else { self.expected(attempt) }
     }
 
     /// Fallback for when the first fault came too early to learn anything: a node must serve

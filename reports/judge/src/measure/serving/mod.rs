@@ -7,6 +7,7 @@
 //! [`nodes`] looks at the load, and [`keys`] at the final audit's operations.
 
 mod baseline;
+mod catch_up;
 pub mod keys;
 pub mod nodes;
 #[cfg(test)]

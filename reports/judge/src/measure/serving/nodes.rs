@@ -12,6 +12,7 @@ use splitbrain_history::{History, Micros};
 use splitbrain_record::{Event, EventRecord, FaultStep, Phase, Proof, Role, RunSetup};
 
 use super::baseline::{Attempt, Baseline, SAMPLE_MIN, attempts};
+use super::catch_up::Followers;
 use super::{Deadline, Service, describe, faults, proof, time_of, worst};
 use crate::measure::starvation::{Starvation, has_prompt_peers};
 use crate::measure::{END, Window, main_faults};
@@ -70,6 +71,7 @@ struct HealedLoad<'h> {
     attempts_min: usize,
     nodes: BTreeSet<NodeId>,
     baseline: Baseline,
+    followers: Followers,
     deadline: Deadline,
 }
 
@@ -122,7 +124,18 @@ impl<'h> HealedLoad<'h> {
 
         attempts.retain(|attempt| attempt.operation.invoked.at >= deadline.healed);
         let attempts_min = ATTEMPTS_MIN;
-        Some(Self { setup, events, history, attempts, attempts_min, nodes, baseline, deadline })
+        let followers = Followers::new(setup, events, first_fault, deadline.healed);
+        Some(Self {
+            setup,
+            events,
+            history,
+            attempts,
+            attempts_min,
+            nodes,
+            baseline,
+            followers,
+            deadline,
+        })
     }
 
     /// Returns when the latest operation ended.
@@ -133,7 +146,10 @@ impl<'h> HealedLoad<'h> {
 
     fn service_at(&self, moment: Micros) -> Service {
         let nodes = self.nodes.iter().map(|node| self.node_at(*node, moment));
-        worst([self.writes_at(moment)].into_iter().chain(nodes))
+        match worst([self.writes_at(moment)].into_iter().chain(nodes)) {
+            Service::Restored => self.followers.service_at(moment, &self.deadline),
+            lacking => lacking,
+        }
     }
 
     /// Requires that some node accepts writes. In a cluster with no leader, every node may still

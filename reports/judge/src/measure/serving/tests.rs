@@ -203,3 +203,29 @@ fn beside_prompt_peers_only_a_nodes_own_wait_delays_its_deadline() {
     assert!(matches!(service(1), Service::Failed(_)));
     assert!(matches!(service(3), Service::Unproven(_)));
 }
+
+/// Judges a run in which n3 is `before` ms behind until the fault, and `after` says how far it is behind at a time.
+fn with_lag(before: u64, after: impl Fn(u64) -> u64, until_ms: u64) -> Service {
+    let lag = |ms, behind: u64| {
+        let (node, behind) = (NodeId(3), Micros(behind * 1_000));
+        at(ms, Event::Lag { node, group: Default::default(), behind, positions: 1, reported: None })
+    };
+    let later = (HEALED + 100..until_ms).step_by(100).map(|ms| lag(ms, after(ms)));
+    let lags: Vec<EventRecord> = [lag(1_000, before)].into_iter().chain(later).collect();
+    judge_nodes(&events(&lags), &writes(until_ms, |_, _| true))
+}
+
+#[test]
+fn a_follower_that_stops_gaining_under_load_fails_after_the_deadline() {
+    let in_a_loop = |ms| 1_500 + ms % 1_500;
+
+    assert!(matches!(with_lag(0, in_a_loop, 6_000), Service::Unproven(_)));
+    assert!(matches!(with_lag(0, in_a_loop, 8_000), Service::Failed(_)));
+}
+
+#[test]
+fn a_follower_may_gain_slowly_and_need_not_do_better_than_before() {
+    assert_eq!(with_lag(0, |ms| 12_000 - ms, 8_000), Service::Restored);
+    assert_eq!(with_lag(0, |ms| if ms < 5_000 { 3_000 } else { 0 }, 6_000), Service::Restored);
+    assert_eq!(with_lag(900, |_| 2_000, 8_000), Service::Restored);
+}

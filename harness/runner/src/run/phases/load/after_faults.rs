@@ -21,6 +21,9 @@ const WRITES: u64 = 40;
 /// How much longer than the `progress` gate we wait for a write, so that the gate is broken first.
 const OVERTIME: Duration = Duration::from_secs(5);
 
+/// How many crashes a run outlasts at most. More of them would be the same bug again.
+const RESTARTS_MAX: u8 = 3;
+
 /// How often we look at the nodes while no write succeeds.
 const TICK: Duration = Duration::from_millis(250);
 
@@ -75,14 +78,21 @@ pub(super) async fn await_failover(workload: &Workload<'_>) -> anyhow::Result<()
     }
 }
 
+/// Waits for a crash that ends the faults. If the plan outlasts crashes, we restart the first few nodes instead.
 async fn await_crash(run: &Run<'_>) {
+    let mut restarts = if run.plan.outlasts_crashes { RESTARTS_MAX } else { 0 };
     let mut events = run.events.subscribe();
     while let Some(record) = events.recv().await {
         match record.event {
             Event::Process {
+                node,
+                pid,
                 change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
-                ..
-            } => return,
+            } => {
+                let Some(left) = restarts.checked_sub(1) else { return };
+                restarts = left;
+                run.cluster.restart_after_crash(node, pid);
+            }
             Event::CrashLogged { is_listed: true, .. }
                 if ongoing::has_crashed(&run.events.records()) =>
             {

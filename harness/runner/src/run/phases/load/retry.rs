@@ -28,7 +28,10 @@ pub(super) async fn complete_faults(
 
     for retry in 1.. {
         let ending = await_outcome(run, injection.ended(), injection.failed()).await;
-        if ending != Ending::Recovered || retry > retries {
+        if ending != Ending::Recovered
+            || retry > retries
+            || ongoing::has_crashed(&run.events.records())
+        {
             break;
         }
 
