@@ -246,15 +246,15 @@ tests:
 
         for width in 40..=200 {
             let [value, message] = [(); 2].map(|()| awkward_text(&mut random));
-            let target = json!({ "run": "kv", "driver": "d", "env": { "A": value } });
+            let target =
+                json!({ "run": "kv", "driver": "d", "can": ["increment"], "env": { "A": value } });
             let test = json!({ "name": "a", "workload": "unique-ids", "target": target });
-            let mut written = json!({ "suite": "s", "tests": [test] });
-            written["tests"][0]["target"]["can"] = json!(["increment"]);
-            let plan = from_yaml("plan.yaml", &written.to_string(), &kinds).unwrap();
+            let test = test.to_string().replace('\u{85}', "\\u0085");
+            let suite = &format!("suite: s\ntarget: store\ntests:\n  - {test}\n");
+            let plan = from_yaml("plan.yaml", suite, &kinds).unwrap();
             let bug = json!({ "symptoms": ["no-crash"], "log": message, "issue": message });
             let bug: KnownBug = splitbrain_config::from_json(&bug).unwrap();
 
-            let suite = "suite: s\ntarget: store\ntests:\n  - { name: b, workload: set }\n";
             let test = current(suite, &[]).regression_test(&plan, &[], &kinds);
             let yaml = format!("{test}known:\n  - {bug}\n");
             let printed = text::with_width(Some(width), || text::yaml(&yaml, &Style::default()));
