@@ -60,7 +60,7 @@ fn a_failed_crash_image_stands_for_its_test_and_the_other_images_are_removed() {
     let suite = crashable_toy().flaw("empty-identity").write_to(&directory);
     std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
 
-    let run = "run --standard suite.yaml --only crash-images -j 2";
+    let run = "run --standard suite.yaml --only crash-images -j 2 --fail-fast";
     ends(directory.path(), run, FAIL, &["FAIL crash-images", "1 of 2 tests failed"]);
 
     let latest = directory.path().join("runs/latest");
@@ -118,5 +118,5 @@ fn a_standard_test_goes_on_after_a_crash_unless_it_must_fail_fast() {
     };
 
     assert_eq!(begun_pauses("--fail-fast"), 1);
-    assert!(begun_pauses("") > 1);
+    assert!(begun_pauses("--quiet") > 1);
 }
