@@ -191,6 +191,7 @@ fn init_sees_that_all_nodes_lead() {
 #[test]
 fn a_store_must_resolve_its_peers_again_once_they_have_moved() {
     needs!(Namespaces);
+    // The restart may lose a write, so the workload must overwrite it.
     let run = |flaw: &str, code, expected: &[&str]| {
         let suite = formatdoc! {"
             suite: moved
@@ -202,7 +203,7 @@ fn a_store_must_resolve_its_peers_again_once_they_have_moved() {
             defaults: {{ clients: 3, rate: 30, duration: 3s, timeout: 1s }}
             tests:
             - name: only
-              {SET}
+              {REGISTER}
               faults: [restart: {{ node: n2, new-address: true, at: 0s }}]
         "};
         ends(directory().path(), &suite, code, expected);
