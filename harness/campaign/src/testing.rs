@@ -1,11 +1,27 @@
 //! Targets for tests that plan runs without starting them.
 
+use splitbrain_record::{RunId, RunRecord, RunResult};
 use splitbrain_runner::suite::testing::kinds;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
 
 use super::from_yaml;
 use super::subject::{Given, Subject};
+
+const SETUP: &str = r#"{
+    "id": { "test": { "name": "" }, "role": "test", "attempt": 1 }, "purpose": "test", "began": "2027-01-01T10:00:00Z", "day": "2027-01-01",
+    "target": { "name": "kv", "nodes": 1, "settings": {}, "version": "", "binary": "" },
+    "spares": 0, "is_external": false, "reads_locally": true, "guarantees_progress": false,
+    "workload": { "set": {} }, "clients": 3, "rate": 80, "duration": 1, "timeout": 1, "settle_bound": 1,
+    "restart": "nothing", "faults": 0, "has_backup": false, "expectation": "pass"
+}"#;
+
+/// Returns a run that has passed without a fault.
+pub(crate) fn passed_run(id: RunId) -> RunRecord {
+    let empty = RunRecord::new(&serde_json::from_str(SETUP).unwrap());
+    let name = id.to_string();
+    RunRecord { directory: name.clone(), name, id, result: RunResult::Pass, ..empty }
+}
 
 /// A target with nearly everything that a part can need.
 pub(crate) fn full() -> Description {

@@ -100,7 +100,7 @@ check_names! {
         TrafficIntoFaults "traffic-into-faults",
         /// The store was serving when each fault hit it.
         ServedAroundFaults "served-around-faults",
-        /// Every fault ended as its `until` specifies.
+        /// Every fault ended as its `until` specifies, and the nodes served again before each step.
         WaitsMet "waits-met",
         /// A backup was restored.
         Backup "backup",

@@ -181,6 +181,9 @@ pub enum Event {
     },
     /// The load was stopped because of a violation.
     StoppedEarly(StopRecord),
+    /// The remaining steps were skipped, because the nodes did not serve in time after the last one. The
+    /// text says what was lacking, which did not prove a failure.
+    StepsAbandoned(String),
     /// The planned backup and its restore ended.
     Backup(Backup),
     /// A node has joined or left the cluster, whose members are now these.

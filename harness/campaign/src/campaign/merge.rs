@@ -231,25 +231,12 @@ mod tests {
 
     use super::*;
     use crate::campaign::log::Header;
-
-    const SETUP: &str = r#"{
-        "id": { "test": { "name": "" }, "role": "test", "attempt": 1 }, "purpose": "test", "began": "2027-01-01T10:00:00Z", "day": "2027-01-01",
-        "target": { "name": "kv", "nodes": 1, "settings": {}, "version": "", "binary": "" },
-        "spares": 0, "is_external": false, "reads_locally": true, "guarantees_progress": false,
-        "workload": { "set": {} }, "clients": 3, "rate": 80, "duration": 1, "timeout": 1, "settle_bound": 1,
-        "restart": "nothing", "faults": 0, "has_backup": false, "expectation": "pass"
-    }"#;
+    use crate::testing::passed_run;
 
     /// Returns one of two parts. Both run `baseline`, and then part 1 runs `b` and part 2 runs `a`.
     fn part(number: u64) -> Results {
         let names = ["baseline", if number == 1 { "b" } else { "a" }].map(String::from);
-        let run = |name: &String| RunRecord {
-            name: name.clone(),
-            id: RunId::own(name),
-            directory: name.clone(),
-            result: RunResult::Pass,
-            ..RunRecord::new(&serde_json::from_str(SETUP).unwrap())
-        };
+        let run = |name: &String| passed_run(RunId::own(name));
         let summary = SuiteRecord {
             suite: "s".to_string(),
             command: format!("splitbrain run --part {number}/2 --seed 7"),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use glob::Pattern;
 use rand::RngExt as _;
+use rand::seq::IndexedRandom as _;
 use serde_json::json;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
@@ -20,6 +21,7 @@ use splitbrain_runner::batch::selection;
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
+use splitbrain_targets::Settings;
 
 use super::composer::{self, CANDIDATES};
 use super::coverage::Coverage;
@@ -33,6 +35,7 @@ use crate::plans::chores::allows_visit;
 use crate::plans::space::Space;
 use crate::standard::survey::Outcomes;
 use crate::standard::{Measured, StandardSuite};
+use crate::subject::Variant;
 
 /// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
 /// all after each recovery is quick. Overwritten values and deleted keys also make a store compact
@@ -377,8 +380,22 @@ impl Planner {
             parts.iter().map(|part| self.coverage.preference(part)).fold(1.0, f64::min);
         let gain = self.coverage.gain(&names)? + preference / 4.0;
         let calibration = Calibration { stretch: self.coverage.stretch(&names), ..calibration };
+
+        let mut shape = parts[0].clone();
+        shape.settings = self.draw_settings(&parts, rng);
+        let parts = [&[&shape], &parts[1..]].concat();
         let run = self.space.draft(&parts, calibration, rng).ok()?;
         Some(Candidate { gain, parts: names, run })
+    }
+
+    /// Draws a value for each setting that may vary under the guarantee among `parts`.
+    fn draw_settings(&self, parts: &[&Part], rng: &mut Stream) -> Settings {
+        let subject = &self.space.subject;
+        let is_chosen = |variant: &&Variant| parts.iter().any(|part| part.name == variant.name);
+        let variant = subject.variants.iter().find(is_chosen).expect("every plan has a guarantee");
+
+        let varied = subject.varied_settings(variant).into_iter();
+        varied.filter_map(|(name, values)| Some((name, values.choose(rng)?.clone()))).collect()
     }
 
     fn usable(&self) -> impl Iterator<Item = &Part> {

@@ -341,6 +341,16 @@ fn plans_have_the_settings_of_the_guarantee_and_none_of_its_exceptions() {
 }
 
 #[test]
+fn plans_draw_the_settings_that_the_target_varies() {
+    let kind = small("explore: { vary: { sync: [a, b] } }");
+
+    let plans = Search::opened(kind, 1, with_election(400)).plans(12);
+    let drawn: BTreeSet<String> =
+        plans.iter().map(|proposal| proposal.plan.target.all_settings()["sync"].clone()).collect();
+    assert_eq!(drawn, ["a", "b"].map(String::from).into());
+}
+
+#[test]
 fn an_excepted_part_is_in_no_plan_and_must_exist() {
     let kind = |part: &str| {
         small(&format!("explore: {{ guarantees: [{{ skip: {{ {part}: no use }} }}] }}"))

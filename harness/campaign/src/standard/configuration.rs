@@ -23,7 +23,7 @@ use crate::plans::template::Choices;
 use crate::subject::{Subject, Variant};
 
 /// The size of the cluster that every suite tests at least once. Two of its nodes can fail together.
-const LARGE: u16 = 5;
+pub(super) const LARGE: u16 = 5;
 
 /// What varies between tests.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -137,13 +137,13 @@ pub(super) fn deal(
     };
     let candidates: Vec<_> =
         tests.iter().filter(|test| test.template.size == Size::Large).filter(can_run).collect();
-    let large = candidates.choose(&mut dealer.rng).filter(|_| sizes(variant).contains(&LARGE));
-    let large = large.map(|test| test.name());
+    let large = candidates.choose(&mut dealer.rng).map(|test| test.name());
+    let allows_large = sizes(variant).contains(&LARGE);
 
     let mut configurations = BTreeMap::new();
     for test in &tests {
         let mut options = options(&space.subject, variant, test);
-        if large == Some(test.name()) {
+        if allows_large && large == Some(test.name()) {
             options.insert(Dimension::Nodes, vec![json!(LARGE)]);
         }
 
@@ -174,9 +174,10 @@ fn options(
     }
 
     // An application's tests keep their load, which their faults are timed for.
-    let variables = test.template.choose.iter().filter(|_| test.victim.is_none());
-    for (name, values) in variables.filter(|(_, values)| values.len() > 1) {
-        if name != "snapshots" || variant.description.launch.snapshots.is_some() {
+    let keeps_load = test.victim.is_some();
+    for (name, values) in &test.template.choose {
+        let applies = name != "snapshots" || variant.description.launch.snapshots.is_some();
+        if values.len() > 1 && applies && !keeps_load {
             options.insert(Dimension::Variable(name.clone()), values.clone());
         }
     }

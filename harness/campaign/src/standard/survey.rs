@@ -16,7 +16,7 @@ use splitbrain_record::{
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
 
-use super::configuration::{self, Configuration};
+use super::configuration::{self, Configuration, LARGE};
 use super::coverage::Coverage;
 use super::fit::{Fitted, Store};
 use super::list::{self, Instance, Measurement, Resource, TESTS, Test};
@@ -194,6 +194,7 @@ impl Survey {
 
         if seed.is_some() && survey.failover.is_some() {
             survey.list_undrawn(&space.subject, variant);
+            survey.list_lost_size(&drawn);
         }
         survey.list_workloads(space, variant);
         survey.list_unchecked(variant);
@@ -304,6 +305,16 @@ impl Survey {
                     obstacle,
                 });
             }
+        }
+    }
+
+    /// Lists the large cluster as not tested, if no test that has `drawn` it could run with it.
+    fn list_lost_size(&mut self, drawn: &BTreeMap<String, Configuration>) {
+        let was_drawn = drawn.values().any(|configuration| configuration.nodes == LARGE);
+        if was_drawn && self.tests.iter().all(|test| test.configuration.nodes != LARGE) {
+            let why = "the tests that drew that size could not run with it".to_string();
+            let (name, obstacle) = (format!("{LARGE} nodes"), Obstacle::Target(why));
+            self.scope.untested.push(Untested { name, is_partial: false, obstacle });
         }
     }
 

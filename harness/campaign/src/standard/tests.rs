@@ -1,14 +1,15 @@
 //! Tests which standard tests a store gets, without starting any processes.
 
+use splitbrain_history::Micros;
 use splitbrain_history::operation::Capability;
-use splitbrain_record::{Obstacle, Resources, RunResult, Use};
+use splitbrain_record::{FaultId, FaultKind, FaultRecord, Obstacle, Resources, RunResult, Use};
 use splitbrain_runner::suite;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
 
 use super::*;
 use crate::subject::Given;
-use crate::testing::{full, small, subject};
+use crate::testing::{full, passed_run, small, subject};
 
 const UNUSED: Resources = Resources {
     peer_links: Use::Unused,
@@ -496,6 +497,30 @@ fn the_seed_decides_the_walk() {
 
     assert_eq!(walk(1), walk(1));
     assert_ne!(walk(1), walk(2));
+}
+
+#[test]
+fn a_walk_that_a_failure_ended_early_is_tried_again_without_the_last_kind_of_fault() {
+    let mut suite = standard(small("nodes: 3")).with_seed(Seed(1));
+    suite.reused = suite.names().into_iter().zip([passed(Resources::default()); 3]).collect();
+    let walk = RunId::new(suite.ids().find(|test| test.name == "walk").unwrap());
+
+    let rests = |result, prevented| {
+        let pending = |id| FaultRecord::pending(FaultId(id), FaultKind::Kill);
+        let begun = FaultRecord { in_force: Some(Micros(1)), ..pending(0) };
+        let faults = std::iter::once(begun).chain((1..=prevented).map(pending)).collect();
+        suite.rests(&[RunRecord { result, faults, ..passed_run(walk.clone()) }], Seed(1))
+    };
+    assert!(rests(RunResult::Pass, 20).is_empty());
+    assert!(rests(RunResult::Fail, 2).is_empty());
+
+    let (rest, _) = rests(RunResult::Fail, 20).remove(0);
+    let kinds: Vec<_> = rest.plan.faults.iter().map(|planned| planned.fault.kind()).collect();
+    assert_eq!(rest.plan.name(), "walk-rest");
+    assert!(
+        kinds.contains(&FaultKind::Partition) && !kinds.contains(&FaultKind::Kill),
+        "{kinds:?}"
+    );
 }
 
 #[test]

@@ -74,12 +74,24 @@ pub(crate) fn plan_checks(run: &Facts<'_>) -> Vec<Check> {
     }
 
     checks.extend(fault_checks(run, faults));
+    checks.extend(abandoned_steps(run.events));
 
     if setup.has_backup {
         checks.push(backup(run.backup));
     }
     checks.extend(run.regions.map(distances));
     checks
+}
+
+/// Reports steps that never had their turn. A test that needs only one fault to take effect must still try all.
+fn abandoned_steps(events: &[EventRecord]) -> Option<Check> {
+    let why = events.iter().find_map(|record| match &record.event {
+        Event::StepsAbandoned(why) => Some(why.clone()),
+        _ => None,
+    })?;
+
+    let outcome = Outcome::Unknown(Cause::FaultMissed, why);
+    Some(Check::new(CheckName::WaitsMet, "the nodes serve again before each step", outcome))
 }
 
 /// Requires that `faults` took effect, and that the clients ran into them.

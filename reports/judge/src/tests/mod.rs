@@ -494,3 +494,15 @@ pub(crate) fn sample_suite(name: &str) -> splitbrain_record::SuiteRecord {
     let path = format!("{}/../samples/summary-{name}.json", env!("CARGO_MANIFEST_DIR"));
     splitbrain_record::json::read_suite(std::fs::File::open(path).unwrap()).unwrap()
 }
+
+#[test]
+fn a_test_whose_later_steps_were_abandoned_cannot_pass() {
+    let any_fault: Edit =
+        (r#""expectation":"pass""#, r#""expectation":"pass","evidence":"any-fault""#);
+    let abandoned = r#"{"steps-abandoned":"n2 served no write"}"#;
+
+    assert_eq!(judge_case("pass", &[any_fault], &[]).result, RunResult::Pass);
+    let run = judge_case("pass", &[any_fault], &[abandoned]);
+    assert_eq!(run.result, RunResult::Undecided);
+    assert!(run.why.contains("n2 served no write"), "{}", run.why);
+}

@@ -2,7 +2,7 @@
 //!
 //! For example, a follower may be stuck after a partition. If the next step killed it, it would come back
 //! healthy, and the test would pass. If it stays stuck, we skip the remaining steps, so that the `serving`
-//! gate judges the heal that it did not recover from.
+//! gate judges the heal that it did not recover from. If it then recovers after all, the test is undecided.
 
 use std::time::Duration;
 
@@ -35,8 +35,8 @@ pub(super) async fn hold_steps(run: &Run<'_>, mut steps: Option<DueSteps>) -> an
     while let Some(steps) = &mut steps
         && let Some(permission) = steps.recv().await
     {
-        if let Some(why) = await_service(run).await? {
-            run.events.emit(Event::Note(format!("the faults end early, because {why}")));
+        if let Some(ending) = await_service(run).await? {
+            run.events.emit(ending);
             return Ok(());
         }
         _ = permission.send(());
@@ -44,8 +44,8 @@ pub(super) async fn hold_steps(run: &Run<'_>, mut steps: Option<DueSteps>) -> an
     std::future::pending().await
 }
 
-/// Waits until all nodes serve. If they don't in time, says what is lacking.
-async fn await_service(run: &Run<'_>) -> anyhow::Result<Option<String>> {
+/// Waits until all nodes serve. If they don't in time, returns the event that says what is lacking.
+async fn await_service(run: &Run<'_>) -> anyhow::Result<Option<Event>> {
     let (from, began) = (run.clock.now(), Instant::now());
     let limit = time_to_prove_stall(run.plan, &run.target);
 
@@ -55,8 +55,11 @@ async fn await_service(run: &Run<'_>) -> anyhow::Result<Option<String>> {
         let is_late = began.elapsed() >= extended(&run.events, limit, from).min(4 * limit);
         match service(run).await? {
             Service::Restored => break,
-            Service::Failed(proofs) => return Ok(proofs.into_iter().next().map(|it| it.summary)),
-            Service::Unproven(why) if is_late => return Ok(Some(why)),
+            Service::Failed(proofs) => {
+                let note = |why| Event::Note(format!("the faults end early, because {why}"));
+                return Ok(proofs.into_iter().next().map(|proof| note(proof.summary)));
+            }
+            Service::Unproven(why) if is_late => return Ok(Some(Event::StepsAbandoned(why))),
             Service::Unproven(_) => sleep(PAUSE.max(2 * look.elapsed())).await,
         }
     }
