@@ -9,6 +9,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::Once;
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
@@ -415,6 +416,7 @@ impl Strategy for Schedule {
 
         let (live, progress) = (self.live.clone(), self.progress.clone());
         let (name, goes_on) = (job.plan.name(), job.plan.outlasts_crashes);
+        let first_crash = Once::new();
         job.listener = Box::new(move |at, event, ok| {
             if let Some(Event::Process {
                 node,
@@ -423,7 +425,8 @@ impl Strategy for Schedule {
             }) = event
                 && goes_on
             {
-                progress.notice(&format!("In {name}, {node} has crashed ({status})."));
+                let notice = format!("In {name}, {node} has crashed ({status}).");
+                first_crash.call_once(|| progress.notice(&notice));
             }
 
             let event = event.cloned();

@@ -178,10 +178,12 @@ impl ExpectedExits {
     }
 
     /// Makes a node due for a restart, unless another process has already replaced `pid`.
-    pub(super) fn restart_after_crash(&mut self, node: NodeId, pid: u32) {
-        if self.latest.get(&node) == Some(&pid) {
+    pub(super) fn restart_after_crash(&mut self, node: NodeId, pid: u32) -> bool {
+        let is_main = self.latest.get(&node) == Some(&pid);
+        if is_main {
             self.to_restart.send_if_modified(|nodes| nodes.insert(node));
         }
+        is_main
     }
 
     /// Returns a receiver for the nodes that are down after an allowed exit.

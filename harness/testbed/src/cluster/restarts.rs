@@ -32,8 +32,9 @@ impl Cluster {
     }
 
     /// Lets [`Cluster::supervise`] restart a node whose process `pid` has crashed. It still counts as a crash.
-    pub fn restart_after_crash(&self, node: NodeId, pid: u32) {
-        self.owner(node).exits.expected().restart_after_crash(node, pid);
+    /// Returns whether it does, which is only if `pid` was the node's current main process.
+    pub fn restart_after_crash(&self, node: NodeId, pid: u32) -> bool {
+        self.owner(node).exits.expected().restart_after_crash(node, pid)
     }
 
     async fn supervise_node(&self, node: NodeId) -> anyhow::Error {

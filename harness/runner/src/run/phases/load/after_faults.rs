@@ -89,9 +89,13 @@ async fn await_crash(run: &Run<'_>) {
                 pid,
                 change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
             } => {
-                let Some(left) = restarts.checked_sub(1) else { return };
-                restarts = left;
-                run.cluster.restart_after_crash(node, pid);
+                if restarts == 0 {
+                    return;
+                }
+                // A node that forks can lose dozens of child processes to one bug, and still serve.
+                if run.cluster.restart_after_crash(node, pid) {
+                    restarts -= 1;
+                }
             }
             Event::CrashLogged { is_listed: true, .. }
                 if ongoing::has_crashed(&run.events.records()) =>
