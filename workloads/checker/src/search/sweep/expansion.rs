@@ -103,8 +103,35 @@ impl<M: Model + ?Sized> Search<'_, M> {
                 None => self.try_unanswered_calls(&mut expansion)?,
             }
         }
+
+        if !self.point.is_exact && expansion.found.is_empty() {
+            self.try_shortcuts(starts, &mut expansion);
+        }
         self.comparisons += expansion.seen.comparisons + expansion.found.comparisons;
         Ok(expansion)
+    }
+
+    /// Tries one unanswered call, directly followed by the ending call. A beam can fill up with
+    /// orders of the open calls, or with useless unanswered calls, before it gets that far.
+    fn try_shortcuts(&mut self, starts: Vec<Configuration>, expansion: &mut Expansion) {
+        let mut prepared = Vec::new();
+        for mut start in starts {
+            self.apply_reads(&mut start);
+            self.follow_unanswered(&start, expansion.time, &mut prepared);
+        }
+
+        for mut configuration in prepared {
+            self.apply_reads(&mut configuration);
+            if configuration.is_done(expansion.target) {
+                expansion.reached.push(configuration);
+            } else {
+                self.follow_updates(&configuration, expansion);
+            }
+        }
+
+        let target = expansion.target;
+        expansion.reached.retain(|configuration| configuration.is_done(target));
+        self.enqueue_reached(expansion);
     }
 
     /// Ends the exhaustive search, and saves the configurations before the current completion as

@@ -65,8 +65,12 @@ const EASY_CALLS: u64 = 200;
 /// configurations at once.
 const EXHAUSTIVE_MAX: usize = 512;
 
+/// Both limits are this many times lower once an unanswered call can matter. Such a call never ends,
+/// so the configurations that differ in having used it pile up, although one of them is enough.
+const UNANSWERED_DIVISOR: usize = 8;
+
 /// The initial beam width.
-const BEAM_WIDTH: usize = 256;
+const BEAM_WIDTH: usize = 64;
 
 /// The beam shrinks by this factor from one completion to the next.
 const BEAM_SHRINK: usize = 8;
@@ -491,14 +495,16 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     /// Returns the current limit on configurations.
     fn capacity(&self) -> usize {
         let width = if self.point.ended <= self.beam.until { self.beam.width } else { BEAM_WIDTH };
-        let is_easy = self.visited < EASY * (self.point.ended as u64 + EASY_CALLS);
+        let divisor = if self.point.classes.is_empty() { 1 } else { UNANSWERED_DIVISOR };
+        let is_easy =
+            self.visited * (divisor as u64) < EASY * (self.point.ended as u64 + EASY_CALLS);
 
         let wanted = if !self.point.is_exact {
             width
         } else if is_easy {
             self.budget.at_once
         } else {
-            width.max(EXHAUSTIVE_MAX)
+            width.max(EXHAUSTIVE_MAX / divisor)
         };
         wanted.min(self.budget.at_once)
     }
