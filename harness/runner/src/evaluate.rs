@@ -96,6 +96,6 @@ pub fn read_history(path: &Path) -> anyhow::Result<History> {
 /// Reads an `events.jsonl`.
 pub fn read_events(path: &Path) -> anyhow::Result<Vec<EventRecord>> {
     let file = input::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let events = json::read_events(BufReader::new(file));
+    let events = json::read_events(&mut BufReader::new(file));
     events.with_context(|| format!("in {}", path.display()))
 }

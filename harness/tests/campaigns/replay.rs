@@ -42,7 +42,7 @@ fn run(directory: &Path, arguments: &[&str]) -> String {
 
 fn fault_timings(directory: &Path, run: &str) -> BTreeMap<FaultId, FaultTiming> {
     let events = fs::File::open(directory.join(run).join("events.jsonl")).unwrap();
-    schedule::fault_timings(&json::read_events(BufReader::new(events)).unwrap())
+    schedule::fault_timings(&json::read_events(&mut BufReader::new(events)).unwrap())
 }
 
 /// Returns the faults that started, in start order.

@@ -83,7 +83,7 @@ pub enum ReadError {
         /// The line number, starting at 1.
         line: usize,
         /// The error.
-        problem: serde_json::Error,
+        problem: String,
     },
 }
 
@@ -93,12 +93,14 @@ impl ReadError {
             Category::Eof => "the file ends too early".to_string(),
             Category::Syntax => "this is not JSON".to_string(),
             // serde_json ends its message with the position.
-            Category::Data | Category::Io => {
-                error.to_string().split(" at line ").next().unwrap_or_default().to_string()
-            }
+            Category::Data | Category::Io => without_position(error),
         };
         ReadError::Malformed { line, column: error.column().max(1), problem, help }
     }
+}
+
+fn without_position(error: &serde_json::Error) -> String {
+    error.to_string().split(" at line ").next().unwrap_or_default().to_string()
 }
 
 /// A file format that has a version number.
@@ -171,21 +173,22 @@ impl Format {
 
         let mut json = serde_json::from_slice(bytes).map_err(malformed)?;
         migrate(version, &mut json)?;
-        serde_json::from_value(json).map_err(|problem| ReadError::MalformedValue { line, problem })
+
+        // `from_value` would compile a second reader for every type in the file.
+        serde_json::from_slice(json.to_string().as_bytes())
+            .map_err(|error| ReadError::MalformedValue { line, problem: without_position(&error) })
     }
 }
 
 /// Writes `summary.json`, indented, with a final newline.
-pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
-    serde_json::to_writer_pretty(&mut to, suite)?;
+pub fn write_suite(suite: &SuiteRecord, to: &mut dyn Write) -> io::Result<()> {
+    serde_json::to_writer_pretty(&mut *to, suite)?;
     to.write_all(b"\n")
 }
 
 /// Reads `summary.json`.
-pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
-    let mut bytes = Vec::new();
-    from.read_to_end(&mut bytes)?;
-    SUMMARY.parse(&bytes, 1, SUMMARY.version(&bytes)?, migrate::summary)
+pub fn read_suite(bytes: &[u8]) -> Result<SuiteRecord, ReadError> {
+    SUMMARY.parse(bytes, 1, SUMMARY.version(bytes)?, migrate::summary)
 }
 
 /// If results are too old to migrate, returns the outline of their `summary`. `campaign` is the first
@@ -222,18 +225,18 @@ pub fn write_events_header(mut to: impl Write) -> io::Result<()> {
 }
 
 /// Writes one line of `events.jsonl`.
-pub fn write_event(record: &EventRecord, mut to: impl Write) -> io::Result<()> {
-    serde_json::to_writer(&mut to, record)?;
+pub fn write_event(record: &EventRecord, to: &mut dyn Write) -> io::Result<()> {
+    serde_json::to_writer(&mut *to, record)?;
     to.write_all(b"\n")
 }
 
 /// Reads `events.jsonl`. Ignores an incomplete last line, which a killed run may leave behind.
-pub fn read_events(mut from: impl BufRead) -> Result<Vec<EventRecord>, ReadError> {
+pub fn read_events(from: &mut dyn BufRead) -> Result<Vec<EventRecord>, ReadError> {
     let mut events = Vec::new();
     let mut version = EVENTS.current;
     for line in 1.. {
         let mut bytes = Vec::new();
-        let mut limited = (&mut from).take(EVENT_LINE_MAX);
+        let mut limited = (&mut *from).take(EVENT_LINE_MAX);
         let read = limited.read_until(b'\n', &mut bytes)?;
         if read == 0 {
             break;

@@ -51,7 +51,7 @@ fn a_file_that_is_not_a_summary_is_rejected() {
 
 #[test]
 fn events_round_trip() {
-    let events = read_events(&events_file()[..]).unwrap();
+    let events = read_events(&mut &events_file()[..]).unwrap();
     assert_eq!(events.len(), 2);
     assert_eq!(events[1].event, Event::Phase(Phase::Load));
 }
@@ -60,20 +60,20 @@ fn events_round_trip() {
 fn an_incomplete_line_is_ignored_only_at_the_end() {
     let mut file = events_file();
     file.truncate(file.len() - 5);
-    let events = read_events(&file[..]).unwrap();
+    let events = read_events(&mut &file[..]).unwrap();
     assert_eq!(events.len(), 1);
 
     file.extend_from_slice(b"\n{}\n");
-    let error = read_events(&file[..]).unwrap_err();
+    let error = read_events(&mut &file[..]).unwrap_err();
     assert!(matches!(error, ReadError::Malformed { line: 3, .. }), "{error}");
     assert!(error.to_string().starts_with("line 3, column 30: the file ends too early"), "{error}");
 }
 
 #[test]
 fn events_without_a_header_are_refused() {
-    let error = read_events(&b"{\"us\":1,\"event\":{\"phase\":\"load\"}}\n"[..]).unwrap_err();
+    let error = read_events(&mut &b"{\"us\":1,\"event\":{\"phase\":\"load\"}}\n"[..]).unwrap_err();
     assert!(matches!(error, ReadError::NoVersion { .. }), "{error}");
-    let error = read_events(&b"{\"events\":9}\n"[..]).unwrap_err();
+    let error = read_events(&mut &b"{\"events\":9}\n"[..]).unwrap_err();
     assert!(matches!(error, ReadError::TooNew { found: 9, .. }), "{error}");
-    assert_eq!(read_events(&b""[..]).unwrap(), []);
+    assert_eq!(read_events(&mut &b""[..]).unwrap(), []);
 }

@@ -536,7 +536,7 @@ pub(crate) fn recorded(case: &str, code: u8, reason: &str) -> Sample {
     let directory =
         std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("judge/tests/runs").join(case);
     let read = |file| std::fs::read(directory.join(file)).unwrap();
-    let events = splitbrain_record::json::read_events(&read("events.jsonl")[..]).unwrap();
+    let events = splitbrain_record::json::read_events(&mut &read("events.jsonl")[..]).unwrap();
     let history = splitbrain_history::jsonl::read(&read("history.jsonl")[..]).unwrap();
     let record = splitbrain_judge::evaluate(&events, &history).unwrap().record;
     suite(

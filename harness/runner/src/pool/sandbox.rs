@@ -96,7 +96,7 @@ pub fn main() -> ExitCode {
 fn serve() -> anyhow::Result<()> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
-    let Request { directory, setup, length } = serde_json::from_str(&line)?;
+    let Request { directory, setup, length } = serde_json::from_slice(line.as_bytes())?;
     let directory = enter(&directory, length, !setup.is_recorded)?;
 
     let imaging = match setup.image.clone() {

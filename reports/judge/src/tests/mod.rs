@@ -45,7 +45,7 @@ fn load_case(case: &str, edits: &[Edit]) -> (Vec<EventRecord>, History) {
         lines = lines.replace(old, new);
     }
     (
-        json::read_events(lines.as_bytes()).unwrap(),
+        json::read_events(&mut lines.as_bytes()).unwrap(),
         jsonl::read(read("history.jsonl").as_bytes()).unwrap(),
     )
 }
@@ -492,7 +492,7 @@ fn only_what_precedes_the_failure_of_an_instrument_counts_against_the_store() {
 /// Reads one of the summaries that the report tests generate.
 pub(crate) fn sample_suite(name: &str) -> splitbrain_record::SuiteRecord {
     let path = format!("{}/../samples/summary-{name}.json", env!("CARGO_MANIFEST_DIR"));
-    splitbrain_record::json::read_suite(std::fs::File::open(path).unwrap()).unwrap()
+    splitbrain_record::json::read_suite(&fs::read(path).unwrap()).unwrap()
 }
 
 #[test]

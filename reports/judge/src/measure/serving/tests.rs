@@ -21,7 +21,8 @@ fn role(ms: u64, node: u16, role: Role) -> EventRecord {
 
 fn events(more: &[EventRecord]) -> Vec<EventRecord> {
     let recorded =
-        json::read_events(&include_bytes!("../../../tests/runs/pass/events.jsonl")[..]).unwrap();
+        json::read_events(&mut &include_bytes!("../../../tests/runs/pass/events.jsonl")[..])
+            .unwrap();
     let Event::Setup(mut setup) = recorded[0].event.clone() else { panic!("no setup") };
     setup.settle_bound = Micros(4_000_000);
     let mut fault = faults(&recorded).next().unwrap().clone();
