@@ -128,9 +128,10 @@ fn measure() -> Result<bool> {
         }
     }
     let met = report(processors, &routes.map(|(name, _)| name), &samples);
-    runtime.block_on(delays(&network, node, proxy.addr()))?;
+    let is_punctual = runtime.block_on(delays(&network, node, proxy.addr()))?;
+    let is_steady = runtime.block_on(transfers(&network, node, proxy.addr()))?;
     runtime.block_on(network.shutdown());
-    Ok(met)
+    Ok(met && is_punctual && is_steady)
 }
 
 /// Starts the simplest possible user-space proxy: two tasks that read 64 KiB and write it.
@@ -281,12 +282,14 @@ fn report(processors: usize, names: &[&str], samples: &[Vec<Sample>]) -> bool {
     all_met
 }
 
-/// Prints how much longer the actual delays are than the requested delays.
-async fn delays(network: &Proxies, node: NodeId, address: SocketAddr) -> Result<()> {
+/// Prints how much longer the actual delays are than the requested delays. Returns whether that is
+/// less than the millisecond that the runtime's timer would add.
+async fn delays(network: &Proxies, node: NodeId, address: SocketAddr) -> Result<bool> {
     println!("\ndelays, one way: how much later than asked");
     let mut base = ping(address, 200)?;
     base.sort_unstable();
     let base = base[base.len() / 2];
+    let mut is_met = true;
     for millis in [1, 2, 5, 20] {
         let profile =
             LinkProfile { delay: Duration::from_millis(millis), ..LinkProfile::default() };
@@ -301,8 +304,33 @@ async fn delays(network: &Proxies, node: NodeId, address: SocketAddr) -> Result<
         late.sort_by(f64::total_cmp);
         let (p50, p99) = (late[late.len() / 2], late[late.len() * 99 / 100]);
         println!("  {millis:2} ms asked  p50 {p50:+6.0} us  p99 {p99:+6.0} us");
+        is_met &= p50 < 900.0;
     }
-    Ok(())
+    Ok(is_met)
+}
+
+/// Prints how long a transfer over a slow link takes. Returns whether that stays below 3 s,
+/// which it would not if a delay added up over the chunks, or a bandwidth limit were too strict.
+async fn transfers(network: &Proxies, node: NodeId, address: SocketAddr) -> Result<bool> {
+    let delayed = LinkProfile { delay: Duration::from_millis(40), ..LinkProfile::default() };
+    let narrow = LinkProfile { bytes_per_second: Some(400_000), ..LinkProfile::default() };
+
+    let mut is_met = true;
+    for (what, profile, bytes) in
+        [("3 MB, 40 ms away", delayed, 3_000_000), ("200 kB at 400 kB/s", narrow, 200_000)]
+    {
+        network.change(&[Link::to_node(node)], AddProfile(profile)).await?;
+        let (mut stream, began) = (TcpStream::connect(address)?, Instant::now());
+        stream.write_all(&vec![b'S'; bytes])?;
+        stream.shutdown(Shutdown::Write)?;
+        stream.read_exact(&mut [0; 8])?;
+        let took = began.elapsed();
+        network.change(&[Link::to_node(node)], RemoveProfile(profile)).await?;
+
+        println!("{what}: {took:.2?}");
+        is_met &= took < Duration::from_secs(3);
+    }
+    Ok(is_met)
 }
 
 fn load() -> String {

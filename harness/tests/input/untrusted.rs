@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use indoc::formatdoc;
 use nix::sys::stat::Mode;
-use nix::unistd::{geteuid, mkfifo};
+use nix::unistd::mkfifo;
 use tempfile::TempDir;
 
 use crate::support::exit_codes::{PASS, USAGE};
@@ -215,9 +215,7 @@ fn results_are_found_in_an_artifact_whose_link_was_copied_or_dropped() {
 #[test]
 fn prune_says_that_it_skips_the_results_of_another_user() {
     // Only root can change a directory's owner.
-    if !geteuid().is_root() {
-        return;
-    }
+    needs!(Root);
 
     let directory = tempfile::tempdir().unwrap();
     let theirs = directory.path().join("runs/20200101-000000-release");

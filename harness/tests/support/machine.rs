@@ -28,6 +28,7 @@ pub(crate) enum Requirement {
     LoopDevices,
     Namespaces,
     Ptrace,
+    Root,
     Seccomp,
 }
 
@@ -69,6 +70,7 @@ impl Requirement {
                     "! grep -s '[23]' /proc/sys/kernel/yama/ptrace_scope",
                 ],
             ),
+            Self::Root => ("root", &["[ $(id -u) = 0 ]"]),
             Self::Seccomp => ("Linux 5.19", &["{ echo 5.19; uname -r; } | sort -CV"]),
         }
     }

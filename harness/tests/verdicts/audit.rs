@@ -96,7 +96,7 @@ fn a_follower_must_return_each_element_by_its_key() {
 #[test]
 #[ignore = "long"]
 fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
-    with_a_follower_that_hides_a_key().run("consistency: sequential").ends(FAIL, &[]);
+    with_a_follower_that_hides_a_key().run("consistency: sequential").ends(FAIL, &["stale"]);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn with_short_lists_after(refusals: u32) -> Toy {
 #[test]
 #[ignore = "long"]
 fn a_follower_that_refuses_a_final_read_at_first_is_asked_again() {
-    with_short_lists_after(5).ends(FAIL, &[]);
+    with_short_lists_after(5).fails_for("stale-read");
 }
 
 #[test]

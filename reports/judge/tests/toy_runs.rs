@@ -11,7 +11,7 @@ use std::path::Path;
 use flate2::read::GzDecoder;
 use splitbrain_history::jsonl;
 use splitbrain_judge::{ExitCode, evaluate};
-use splitbrain_record::{RunRecord, json};
+use splitbrain_record::{EVENTS_VERSION, RunRecord, json};
 
 #[test]
 fn every_recorded_run_gets_the_exit_code_that_its_cluster_test_asserts() {
@@ -47,7 +47,10 @@ fn every_recorded_run_gets_the_exit_code_that_its_cluster_test_asserts() {
 fn judge(recording: &Path) -> RunRecord {
     let text = io::read_to_string(GzDecoder::new(File::open(recording).unwrap())).unwrap();
     let (events, history) = text.split_at(text.find("\n\n").unwrap() + 1);
-    let events = json::read_events(events.as_bytes()).unwrap();
+    let header = format!("{{\"events\":{EVENTS_VERSION}}}\n");
+    assert!(events.starts_with(&header), "{recording:?} has an old format; record the runs again");
+
+    let events = json::read_events(&mut events.as_bytes()).unwrap();
     let history = jsonl::read(history.trim_start().as_bytes()).unwrap();
     evaluate(&events, &history).unwrap().record
 }

@@ -11,55 +11,35 @@ use tokio::time::timeout;
 
 use super::fixture::{Fixture, N1, N2, N3, QUIET, expect, noise, rest, within, write_in_chunks};
 
-/// The number of samples per measurement.
-const SAMPLES: usize = 101;
-
-/// Returns the 10th percentile latency over a link with `delay`. A low percentile filters out the
-/// load from other tests.
-async fn latency(fixture: &Fixture, delay: Duration) -> Duration {
-    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
-    let profile = LinkProfile { delay, ..LinkProfile::default() };
-    fixture.network.change(&[Link::peers(N1, N2)], AddProfile(profile)).await.unwrap();
-    let mut late = Vec::new();
-    for _ in 0..SAMPLES {
-        let began = Instant::now();
-        dialler.write_all(b"x").await.unwrap();
-        expect(&mut acceptor, b"x").await;
-        late.push(began.elapsed());
-    }
-    fixture.network.change(&[Link::peers(N1, N2)], RemoveProfile(profile)).await.unwrap();
-    assert!(late.iter().all(|late| *late >= delay), "a byte came before its time");
-    late.sort();
-    late[late.len() / 10]
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_short_delay_is_not_rounded_up_to_the_next_millisecond() {
+async fn no_byte_arrives_before_its_delay_is_over() {
     let fixture = Fixture::new().await;
+    let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
+    let link = [Link::peers(N1, N2)];
+
     let mut sent = 0;
-    for micros in [300, 1000, 2500, 20_000] {
-        let delay = Duration::from_micros(micros);
-        // An idle machine adds 0.1 ms; the runtime's timer would always add 1 ms.
-        let slack = Duration::from_micros(900);
-        let mut best = Duration::MAX;
-        for _ in 0..5 {
-            best = best.min(latency(&fixture, delay).await);
-            sent += SAMPLES as u64;
-            if best < delay + slack {
-                break;
-            }
+    for delay in [300, 1000, 2500, 20_000].map(Duration::from_micros) {
+        let profile = LinkProfile { delay, ..LinkProfile::default() };
+        fixture.network.change(&link, AddProfile(profile)).await.unwrap();
+        for _ in 0..20 {
+            let began = Instant::now();
+            dialler.write_all(b"x").await.unwrap();
+            expect(&mut acceptor, b"x").await;
+            assert!(began.elapsed() >= delay, "a byte came before its time");
+            sent += 1;
         }
-        assert!(best < delay + slack, "{delay:?} asked, {best:?} seen at best");
+        fixture.network.change(&link, RemoveProfile(profile)).await.unwrap();
     }
+
     // The receiver may read a chunk before the proxy has counted it.
-    fixture.until(Link::peers(N1, N2), |seen| seen.slowed.chunks == sent).await;
-    let seen = fixture.evidence(Link::peers(N1, N2)).slowed;
+    fixture.until(link[0], |seen| seen.slowed.chunks == sent).await;
+    let seen = fixture.evidence(link[0]).slowed;
     assert_eq!((seen.bytes, seen.early), (sent, 0));
     assert!(seen.late >= seen.asked);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
+async fn delayed_bytes_stay_in_order() {
     let fixture = Fixture::new().await;
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
@@ -67,7 +47,7 @@ async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
     let profile = LinkProfile { delay, jitter, seed: 3, ..LinkProfile::default() };
     fixture.network.change(&link, AddProfile(profile)).await.unwrap();
     let bytes = noise(5, 3_000_000);
-    let (sent, began) = (bytes.clone(), Instant::now());
+    let sent = bytes.clone();
     let writer = tokio::spawn(async move {
         write_in_chunks(&mut dialler, &sent, 5).await;
         dialler.shutdown().await.unwrap();
@@ -77,7 +57,6 @@ async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
     fixture.until(link[0], |seen| seen.slowed.chunks > 10).await;
     fixture.network.change(&link, RemoveProfile(profile)).await.unwrap();
     assert_eq!(rest(&mut acceptor).await, bytes);
-    assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
     drop(writer.await.unwrap());
 }
 
@@ -99,7 +78,6 @@ async fn all_connections_of_a_link_share_its_bandwidth() {
     futures_util::future::join_all(all).await;
     let took = began.elapsed();
     assert!(took >= Duration::from_millis(495), "200 kB in {took:?} at 400 kB/s");
-    assert!(took < Duration::from_secs(3), "200 kB in {took:?} at 400 kB/s");
     assert!(fixture.evidence(link[0]).slowed.waited > 0);
 }
 
