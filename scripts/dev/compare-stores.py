@@ -119,8 +119,7 @@ def gaps(runs):
 
 def row(store, summary):
     runs = summary["runs"]
-    page = "README.md" if (STORES / store / "README.md").exists() else "target.yaml"
-    name = f"[{store}](../workloads/stores/{store}/{page})"
+    name = f"[{store}](stores/{store}.md)"
     if version := re.search(r"\d+(\.\d+)+", runs[0]["target"].get("version", "")):
         name += f" {version.group()}"
 

@@ -87,7 +87,6 @@ fn pages_below(directory: &Path) -> Vec<PathBuf> {
 /// Returns all pages except ARCHITECTURE.md.
 fn pages() -> Vec<PathBuf> {
     let mut pages = pages_below(&root().join("docs"));
-    pages.extend(crate::support::shipped::store_pages());
     pages.extend(pages_below(&root().join("node")));
     pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|file| root().join(file)));
     pages

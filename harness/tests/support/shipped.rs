@@ -41,8 +41,3 @@ pub(crate) fn suite_files() -> Vec<PathBuf> {
         .filter(is_suite)
         .collect()
 }
-
-/// Returns each store's README.
-pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
-    files_in(&suites().join("../stores")).into_iter().filter(|path| path.ends_with("README.md"))
-}

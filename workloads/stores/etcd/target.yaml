@@ -75,7 +75,7 @@ learners: /learners
 add: { POST: /v3/cluster/member/add, body: { peerURLs: ["http://{member.advertised}"], isLearner: true } }
 promote-learner: { command: "sh {folder}/members.sh promote {member.advertised}" }
 remove: { command: "sh {folder}/members.sh remove {member.advertised}" }
-# 2 is a panic: a member that has just been removed does not survive a status request (see README.md).
+# 2 is a panic: a member that has just been removed does not survive a status request (see docs/stores/etcd.md).
 exits-when-removed: [0, 2]
 rejoin-empty: true
 

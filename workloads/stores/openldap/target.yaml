@@ -43,7 +43,7 @@ conformance:
 explore:
   set: { syncdata: accesslog, sessionlog: 10000, checkpoint: 1, log-checkpoint: 1 }
   guarantees:
-    # Concurrent changes of one entry can diverge even without a fault (README.md).
+    # Concurrent changes of one entry can diverge even without a fault (docs/stores/openldap.md).
     - consistency: eventual=last-writer-wins
       workloads: [set]
       except:

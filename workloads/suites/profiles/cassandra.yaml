@@ -1,5 +1,5 @@
 # Tests from the `cassandra` suite on the built-in profiles that imitate Cassandra. They
-# have no lightweight transactions. workloads/stores/cassandra/README.md compares the two.
+# have no lightweight transactions. docs/stores/cassandra.md compares the two.
 suite: cassandra
 target: { store: { profile: cassandra-quorum } }
 defaults: { clients: 30, rate: 30, duration: 14s, timeout: 3s }

@@ -1,5 +1,5 @@
 # The tests from the `couchdb` suite on the built-in profile that imitates CouchDB.
-# workloads/stores/couchdb/README.md compares the two.
+# docs/stores/couchdb.md compares the two.
 suite: couchdb
 target: { store: { profile: couchdb } }
 consistency: eventual

@@ -1,5 +1,5 @@
 # The tests from the `mariadb-ring` suite on the built-in profile that imitates circular replication.
-# It has no bounded reads. workloads/stores/mariadb-ring/README.md compares the two.
+# It has no bounded reads. docs/stores/mariadb-ring.md compares the two.
 suite: mariadb-ring
 target: { store: { profile: mysql-circular } }
 consistency: eventual

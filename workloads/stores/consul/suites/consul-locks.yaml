@@ -1,5 +1,5 @@
 # Locks on Consul, with and without fencing tokens, health checks and lock delay.
-# ../README.md explains the results.
+# docs/stores/consul.md explains the results.
 suite: consul-locks
 target: { consul: { reads: consistent } }
 defaults: { clients: 12, rate: 50, duration: 12s, timeout: 1500ms }

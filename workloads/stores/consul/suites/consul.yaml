@@ -1,5 +1,5 @@
 # Consul's key-value store with default, consistent and stale reads, and its gossip over UDP.
-# ../README.md explains the results.
+# docs/stores/consul.md explains the results.
 suite: consul
 target: consul
 defaults: { clients: 12, rate: 60, duration: 10s, timeout: 1500ms }

@@ -1,5 +1,5 @@
 # A three-node CouchDB cluster, and what its 201 and 202 responses guarantee.
-# ../README.md explains the results.
+# docs/stores/couchdb-cluster.md explains the results.
 suite: couchdb-cluster
 target: couchdb-cluster
 defaults: { clients: 12, rate: 20, duration: 13s, timeout: 2s }

@@ -1,5 +1,5 @@
 # Three CouchDB servers that replicate from each other, with clients that ignore conflicts or resolve them.
-# ../README.md explains the results.
+# docs/stores/couchdb.md explains the results.
 suite: couchdb
 target: couchdb
 consistency: eventual

@@ -1,5 +1,5 @@
 # Two crashes during the first start after which a member never serves. Both tests fail.
-# See README.md.
+# See docs/stores/etcd.md.
 suite: etcd-first-start
 target: { etcd: { nodes: 1 } }
 defaults: { clients: 3, rate: 100, duration: 2s }

@@ -1,5 +1,5 @@
 # Jobs on etcd: a worker takes a job's lease, and records its result under an idempotency key. Some
-# workers crash, and others redo those jobs. ../README.md explains the results.
+# workers crash, and others redo those jobs. docs/stores/etcd.md explains the results.
 suite: etcd-jobs
 target:
   name: etcd-jobs

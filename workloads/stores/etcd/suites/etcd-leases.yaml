@@ -1,4 +1,4 @@
-# A leader is deposed without a restart, while clients renew a lease. ../README.md explains the results.
+# A leader is deposed without a restart, while clients renew a lease. docs/stores/etcd.md explains the results.
 suite: etcd-leases
 target: { etcd: { election-timeout: 300, options: --pre-vote } }
 defaults: { clients: 12, rate: 50, duration: 8s, timeout: 800ms }

@@ -1,5 +1,5 @@
 # Reproduces a known etcd bug. Before 3.4.42, 3.5.28 and 3.6.9 this test fails with stale reads
-# (https://github.com/etcd-io/etcd/issues/20418). README.md explains the plan.
+# (https://github.com/etcd-io/etcd/issues/20418). docs/stores/etcd.md explains the plan.
 suite: etcd-stale-read
 target: { etcd: { nodes: 3 } }
 # Requests wait for seconds. With fewer clients, the old leader would get its reads in bursts.

@@ -1,4 +1,4 @@
-# Reproduces known watch bugs in old versions of etcd. README.md says which test
+# Reproduces known watch bugs in old versions of etcd. docs/stores/etcd.md says which test
 # shows which bug, and in which versions.
 suite: etcd-watch
 target: { etcd: { options: --pre-vote } }

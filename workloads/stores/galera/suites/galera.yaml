@@ -1,4 +1,4 @@
-# MariaDB with Galera, where every node accepts writes. Each client uses one node. ../README.md explains the
+# MariaDB with Galera, where every node accepts writes. Each client uses one node. docs/stores/galera.md explains the
 # results.
 suite: galera
 target: galera

@@ -1,5 +1,5 @@
 # Three MariaDB servers in a ring, all of which accept writes.
-# ../README.md explains the results.
+# docs/stores/mariadb-ring.md explains the results.
 suite: mariadb-ring
 target: mariadb-ring
 defaults: { clients: 6, rate: 60, duration: 5500ms, timeout: 2s }

@@ -1,5 +1,5 @@
 # MariaDB with a primary, two replicas, and an operator who promotes a replica when the primary fails.
-# Some clients stay at the old primary. ../README.md explains the results.
+# Some clients stay at the old primary. docs/stores/mariadb.md explains the results.
 suite: mariadb
 target: mariadb
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }

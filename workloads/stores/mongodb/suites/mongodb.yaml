@@ -1,5 +1,5 @@
 # A MongoDB replica set with its default settings under kill, pause, partition and power failure, and with two
-# primaries. A failover takes 10 to 20 s with the default timeouts. ../README.md explains the results.
+# primaries. A failover takes 10 to 20 s with the default timeouts. docs/stores/mongodb.md explains the results.
 suite: mongodb
 target: mongodb
 defaults: { clients: 12, rate: 40, duration: 27s, timeout: 2s }

@@ -1,4 +1,4 @@
-# Reads at the secondaries of MySQL Group Replication, with three consistency levels. ../README.md explains
+# Reads at the secondaries of MySQL Group Replication, with three consistency levels. docs/stores/mysql-group.md explains
 # the results.
 suite: mysql-group-secondaries
 # With the default exit action, a member that was expelled during a commit refuses clients until an operator acts.

@@ -1,4 +1,4 @@
-# MySQL with Group Replication: three members that elect a primary. ../README.md explains the results.
+# MySQL with Group Replication: three members that elect a primary. docs/stores/mysql-group.md explains the results.
 suite: mysql-group
 target: mysql-group
 defaults: { clients: 12, rate: 60, duration: 13s, timeout: 500ms }

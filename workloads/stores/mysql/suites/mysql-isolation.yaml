@@ -1,4 +1,4 @@
-# MySQL's isolation levels, on one server and without faults. ../README.md explains the results.
+# MySQL's isolation levels, on one server and without faults. docs/stores/mysql.md explains the results.
 suite: mysql-isolation
 target: { mysql: { nodes: 1 } }
 defaults: { clients: 10, rate: max, duration: 4s, timeout: 2s }

@@ -1,4 +1,4 @@
-# MySQL failover by file and offset versus failover by GTIDs. ../README.md explains the results.
+# MySQL failover by file and offset versus failover by GTIDs. docs/stores/mysql.md explains the results.
 suite: mysql-positions
 target: { mysql: { semi-sync: 1, semi-sync-timeout: 3600000 } }
 tests:

@@ -1,4 +1,4 @@
-# A semi-synchronous MySQL replica confirms commits that it has not synced. ../README.md explains the results.
+# A semi-synchronous MySQL replica confirms commits that it has not synced. docs/stores/mysql.md explains the results.
 suite: mysql-relay-log
 target: { mysql: { nodes: 2, semi-sync: 1, semi-sync-timeout: 3600000, replica-delay: 2 } }
 tests:

@@ -1,4 +1,4 @@
-# MySQL's binary log formats, with a write that depends on the time. ../README.md explains the results.
+# MySQL's binary log formats, with a write that depends on the time. docs/stores/mysql.md explains the results.
 suite: mysql-statements
 target: { mysql: { nodes: 2 } }
 defaults: { clients: 4, rate: 60, duration: 5s, timeout: 1s }

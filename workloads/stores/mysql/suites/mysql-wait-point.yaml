@@ -1,4 +1,4 @@
-# Semi-synchronous MySQL with AFTER_COMMIT shows clients a commit that a failover loses. ../README.md
+# Semi-synchronous MySQL with AFTER_COMMIT shows clients a commit that a failover loses. docs/stores/mysql.md
 # explains the results.
 suite: mysql-wait-point
 target: { mysql: { nodes: 2, semi-sync: 1, semi-sync-timeout: 3600000 } }

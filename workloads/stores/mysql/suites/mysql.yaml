@@ -1,5 +1,5 @@
 # MySQL with a source, two replicas, and an operator who promotes a replica when the source fails.
-# ../README.md explains the results.
+# docs/stores/mysql.md explains the results.
 suite: mysql
 target: mysql
 defaults: { clients: 9, rate: 100, duration: 5s, timeout: 1s }

@@ -1,5 +1,5 @@
 # PostgreSQL with Patroni. Each client uses one node, even if it is not the leader. agent-1 is the agent of n1,
-# the first primary. ../README.md explains the results.
+# the first primary. docs/stores/patroni.md explains the results.
 suite: patroni
 target: { patroni: { agent: sidecar } }
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }

@@ -1,4 +1,4 @@
-# A cascade of PostgreSQL standbys: n2 streams from the primary, and n3 from n2. ../README.md explains the
+# A cascade of PostgreSQL standbys: n2 streams from the primary, and n3 from n2. docs/stores/postgres.md explains the
 # results.
 suite: postgres-cascade
 target: { postgres: { topology: cascade } }

@@ -1,4 +1,4 @@
-# Operator mistakes that synchronous replication in PostgreSQL does not protect against. ../README.md
+# Operator mistakes that synchronous replication in PostgreSQL does not protect against. docs/stores/postgres.md
 # explains the results.
 suite: postgres-failover
 target: { postgres: { synchronous: "ANY 1 (n1, n2, n3)" } }

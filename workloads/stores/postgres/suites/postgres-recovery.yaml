@@ -1,5 +1,5 @@
 # PostgreSQL point-in-time recovery from a base backup and archived WAL. The base backup is taken
-# before the load, and the target is a moment during it. ../README.md explains the results.
+# before the load, and the target is a moment during it. docs/stores/postgres.md explains the results.
 suite: postgres-recovery
 target: { postgres: { nodes: 1 } }
 defaults: { clients: 4, rate: 100, duration: 4s, timeout: 1s }

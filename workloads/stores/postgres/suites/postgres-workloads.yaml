@@ -1,4 +1,4 @@
-# Transfers, counters and unique IDs on PostgreSQL, each with the default that breaks it. ../README.md
+# Transfers, counters and unique IDs on PostgreSQL, each with the default that breaks it. docs/stores/postgres.md
 # explains the results.
 suite: postgres-workloads
 target: postgres

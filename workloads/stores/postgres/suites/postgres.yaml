@@ -1,5 +1,5 @@
 # PostgreSQL with a primary, two standbys, and an operator who promotes a standby when the primary fails.
-# Some clients stay at the old primary. ../README.md explains the results.
+# Some clients stay at the old primary. docs/stores/postgres.md explains the results.
 suite: postgres
 target: { postgres: { isolation: serializable } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

@@ -1,6 +1,6 @@
 # Redis Cluster with three shards, and clients that follow MOVED and ASK. A master acknowledges writes that
 # its replica does not have. The failover tests read only at the end, because an isolated master
-# also serves writes that will be lost. ../README.md explains the results.
+# also serves writes that will be lost. docs/stores/redis-cluster.md explains the results.
 suite: redis-cluster
 target: redis-cluster
 defaults: { clients: 24, rate: 40, duration: 10s, timeout: 1s }

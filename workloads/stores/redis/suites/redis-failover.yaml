@@ -1,4 +1,4 @@
-# More failure scenarios for Redis with Sentinel. ../README.md explains the results.
+# More failure scenarios for Redis with Sentinel. docs/stores/redis.md explains the results.
 suite: redis-failover
 target: { redis: { appendonly: "yes" } }
 defaults: { clients: 9, rate: 200, duration: 8s, timeout: 1s }

@@ -1,5 +1,5 @@
 # Redis locks with `SET NX PX`, through a failover. A lock is a key like any other, so a master grants it
-# before any replica knows. ../README.md explains the results.
+# before any replica knows. docs/stores/redis.md explains the results.
 suite: redis-locks
 target:
   name: redis-locks

@@ -1,5 +1,5 @@
 # Leader election on ZooKeeper, in which each candidate watches its predecessor. Leadership is a lock,
-# and a candidate withdraws after waiting for a second. ../README.md explains the results.
+# and a candidate withdraws after waiting for a second. docs/stores/zookeeper.md explains the results.
 suite: zookeeper-election
 target:
   name: zookeeper-election
