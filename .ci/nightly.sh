@@ -2,6 +2,7 @@
 # The parts of the nightly job. Sourced by .ci/run.
 
 long_test_parts=4
+seeded_bug_parts=3
 
 # Parts that run some of the ignored tests in harness/tests, with a filter for their names. The parts
 # `long-tests-N` share all the others.
@@ -9,7 +10,7 @@ declare -A test_parts=(
   [compose]=compose::
   # The kernel mounts damaged images here, so a bug in ext4 or XFS can take the whole machine down.
   [file-systems]=real_file_systems::
-  [readme-own-store]=readme::the_described_store
+  [readme-own-store]=readme::a_search_of_the_described_store
   [guide-application]=readme::only_asynchronous
   [guide-redis]=readme::redis
   [published-bugs]=readme::the_published_bugs
@@ -27,6 +28,7 @@ declare -A kubernetes_parts=(
 list_parts() {
   local file store
   seq --format long-tests-%g "$long_test_parts"
+  seq --format seeded-bugs-%g "$seeded_bug_parts"
   printf '%s\n' "${!test_parts[@]}" "${!kubernetes_parts[@]}" | sort
   printf '%s\n' release arm64 packages random-cases simulations other-workspaces replication-models examples test-runners connection-strings matrix
 
@@ -54,7 +56,7 @@ compile_tests() {
 ignored_tests=(cargo test --workspace --locked --test harness -- --ignored)
 
 run_long_tests() { # number of the part
-  local filter names skips=(--skip the_release_gate)
+  local filter names skips=(--skip the_release_gate --skip the_described_store_passes)
   compile_tests || return
   for filter in "${test_parts[@]}"; do skips+=(--skip "$filter"); done
 
@@ -229,6 +231,11 @@ run_connection_strings() {
   step 10m "connection strings" "$out/python/bin/python" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql mongodb
 }
 
+run_seeded_bugs() { # number of the part
+  compile build || return
+  step 20m "seeded bugs" scripts/bench/seeded-bugs.sh --check --part "$1/$seeded_bug_parts"
+}
+
 run_matrix() {
   compile test --workspace --no-run || return
   step 20m "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
@@ -238,6 +245,7 @@ run_part() { # part
   # shellcheck disable=SC2086 # The list of Kubernetes tests is split on purpose.
   case $1 in
     long-tests-*) run_long_tests "${1##*-}" ;;
+    seeded-bugs-*) run_seeded_bugs "${1##*-}" ;;
     store-*) run_store "${1#store-}" -v -e --standard ;;
     standard-*) run_store "${1#standard-}" -e --standard ;;
     kubernetes-*) run_kubernetes ${kubernetes_parts[$1]} ;;

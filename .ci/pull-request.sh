@@ -91,6 +91,9 @@ check_pull_request() {
   step 10m "installation of etcd's driver" "$SPLITBRAIN" install --driver-only etcd
   link_etcd
   run_release_gates
+  filtered_tests 10m "standard suite, correct store" cargo test --workspace --locked --test harness -- \
+    --ignored readme::the_described_store_passes
+  step 10m "standard suite, flawed store" scripts/bench/seeded-bugs.sh --check acknowledge-before-replication
 
   # Tests and stores often wait, so the lints run beside them.
   start 45m "lints" beside_step tests cargo clippy --workspace --all-targets --locked -- -D warnings

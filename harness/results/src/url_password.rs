@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use memchr::memmem;
 use parking_lot::RwLock;
@@ -62,8 +63,10 @@ pub(crate) fn in_parameter(text: &str) -> Option<&str> {
 /// Returns the positions of the passwords in `text`, in order and without overlaps.
 pub(crate) fn find(text: &[u8]) -> Vec<Range<usize>> {
     // Some JSON encoders escape each slash.
-    let mut colons: Vec<usize> =
-        memmem::find_iter(text, ":/").chain(memmem::find_iter(text, r":\/\/")).collect();
+    static SLASHES: LazyLock<[memmem::Finder<'static>; 2]> =
+        LazyLock::new(|| [":/", r":\/\/"].map(memmem::Finder::new));
+
+    let mut colons: Vec<usize> = SLASHES.iter().flat_map(|slash| slash.find_iter(text)).collect();
     colons.sort_unstable();
 
     let mut found: Vec<Range<usize>> = Vec::new();

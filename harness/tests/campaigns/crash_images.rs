@@ -72,6 +72,7 @@ fn a_search_soon_cuts_a_task_and_still_tries_other_moments() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_recording_that_is_cut_short_leaves_the_search_undecided() {
     needs!(Fuse, Namespaces);
     search(crashable_toy(), "--budget 1s", UNDECIDED);
@@ -108,6 +109,7 @@ fn a_power_failure_can_empty_a_file_that_was_renamed_without_a_sync() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_rename_is_only_durable_once_its_directory_is_synced() {
     needs!(Fuse, Namespaces);
     let replace = "echo new >draft; sync draft; mv draft value";

@@ -29,6 +29,7 @@ fn runs(directory: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_failed_test_is_rerun_until_it_has_passed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
@@ -48,6 +49,7 @@ fn a_failed_test_is_rerun_until_it_has_passed() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_budget_lists_what_does_not_fit_and_always_runs_one_fault() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();

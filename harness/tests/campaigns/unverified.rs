@@ -12,6 +12,7 @@ fn failed() -> Project {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_build_that_a_known_crash_keeps_from_its_final_checks_is_not_fixed() {
     let project = failed();
     project.write("flaws", "crash");

@@ -209,6 +209,7 @@ fn the_github_action_summarizes_a_search() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_failed_crash_image_replays_from_the_artifact() {
     needs!(Fuse, Namespaces);
     let workspace = tempfile::tempdir().unwrap();

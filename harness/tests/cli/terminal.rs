@@ -134,6 +134,7 @@ FAIL  1 of 1 test failed in ... (seed 0x7)";
 }
 
 #[test]
+#[ignore = "long"]
 fn a_search_ends_with_its_verdict() {
     let directory = tempfile::tempdir().unwrap();
     let arguments = "explore store --focus single-fault --focus pause --set nodes=3 --workload set --election 1s -n 1 -j 1 --seed 7";

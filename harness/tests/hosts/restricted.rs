@@ -41,6 +41,7 @@ fn ends_on(machine: &str, line: &str, code: i32, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_standard_tests_pass_on_linux_5_15() {
     needs!(Fuse, Namespaces);
     let line = "run store --standard --only kill --only sole-witness";
@@ -48,6 +49,7 @@ fn the_standard_tests_pass_on_linux_5_15() {
 }
 
 #[test]
+#[ignore = "long"]
 fn default_docker_runs_what_it_can_and_names_the_options_for_the_rest() {
     // The built-in store needs no FUSE for a power failure, but it does for crash images.
     let line = "run store --standard --only partition --only crash-images";

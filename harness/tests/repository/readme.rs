@@ -78,8 +78,14 @@ fn every_command_has_a_claim() {
 }
 
 #[test]
-#[ignore = "it searches for five minutes"]
+#[ignore = "it runs the whole standard suite, which needs a machine that no other test keeps busy"]
 fn the_described_store_passes() {
+    verify("README.md", OWN_STORE);
+}
+
+#[test]
+#[ignore = "it searches for five minutes"]
+fn a_search_of_the_described_store_finds_nothing() {
     let directory = verify("README.md", OWN_STORE);
     let search = "explore my-store.yaml --budget 5m";
     run(directory.path(), search, PASS, "no plan violated a guarantee");

@@ -69,6 +69,7 @@ fn prune_removes_only_results_that_are_as_we_left_them() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_flood_fits_on_a_small_disk_and_its_crash_line_still_fails_the_run() {
     needs!(Namespaces);
     let flood = indoc! {r#"

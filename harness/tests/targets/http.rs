@@ -165,6 +165,7 @@ fn with_batches(habits: &str, step: &str, test: &str) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_batch_with_an_unknown_outcome_must_not_be_kept_in_part() {
     let whole = with_batches("stumbles", "write", "workload: batch");
     ends(directory_with_store().path(), &whole, PASS, &[]);

@@ -11,6 +11,7 @@ fn killed_until_the_end(nodes: u16) -> Toy {
 }
 
 #[test]
+#[ignore = "long"]
 fn writes_that_are_dropped_only_after_the_planned_duration_are_lost() {
     killed_until_the_end(1).flaw("drops-after-restart").fails_for("lost-write");
 }

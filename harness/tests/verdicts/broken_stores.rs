@@ -40,6 +40,7 @@ fn a_value_of_the_wrong_type_is_a_phantom_in_a_list_and_in_a_sum() {
 }
 
 #[test]
+#[ignore = "long"]
 fn broken_json_with_status_200_is_a_malformed_answer() {
     let broken = |kind: &str| Toy::new().flaw(&format!(r#"answer-{kind}={{"value": 1"#));
     broken("read").ends(FAIL, &["malformed response", r#"sent {"value": 1."#]);

@@ -103,6 +103,7 @@ fn a_leader_must_accept_writes_while_it_is_cut_off() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_node_whose_ordinary_reads_stay_old_fails() {
     let suite = formatdoc! {"
         suite: gossip

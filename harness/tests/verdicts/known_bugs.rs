@@ -82,6 +82,7 @@ fn a_logged_crash_ends_the_test() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_encoded_log_outside_the_data_directory_leaves_a_power_failure_undecided() {
     needs!(Fuse);
     let fault = "power-failure: { node: n1, at: 2s, for: 200ms }";
@@ -139,6 +140,7 @@ fn a_crash_that_gives_no_reason_is_quoted_but_gets_no_entry() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_known_crash_does_not_waive_a_fault_that_had_missed_before_it() {
     needs!(Fuse);
     let faults = "power-failure: { node: n1, at: 1s, for: 100ms } }, { pause: { node: n1, at: 3s, for: 100ms }";

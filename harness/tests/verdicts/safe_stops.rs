@@ -67,6 +67,7 @@ fn an_abort_for_corrupted_memory_is_no_safe_stop() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_exit_is_no_safe_stop_if_no_call_has_failed() {
     needs!(Fuse);
     // The store never syncs, and exits for a reason of its own while its syncs would fail.

@@ -13,6 +13,7 @@ fn hangs_after_a_pause() -> Toy {
 }
 
 #[test]
+#[ignore = "long"]
 fn prompt_reads_do_not_hide_writes_that_hang() {
     hangs_after_a_pause()
         .workload("{ register: { keys: 2, reads: 85, compare-and-sets: 0 } }")

@@ -43,6 +43,7 @@ impl StandardSuite {
             seed: None,
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
+            latest: Default::default(),
         };
         if is_focused {
             let baselines = suite.ids().filter(is_baseline);

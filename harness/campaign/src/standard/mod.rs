@@ -26,7 +26,8 @@ pub(crate) mod survey;
 mod tests;
 mod transition;
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -75,6 +76,9 @@ pub struct StandardSuite {
     reused: Outcomes,
     /// The cached result of `assumed_surveys`.
     assumed: OnceLock<Vec<Survey>>,
+    /// Each guarantee's latest survey, with the outcomes that it was made from. We need a survey after every
+    /// run, and making one plans all tests again.
+    latest: RefCell<BTreeMap<String, (Outcomes, Survey)>>,
 }
 
 /// How much of the suite a command needs.
@@ -128,6 +132,7 @@ impl StandardSuite {
             seed: None,
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
+            latest: Default::default(),
         };
         for survey in suite.surveys(&Outcomes::new()) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
@@ -144,7 +149,7 @@ impl StandardSuite {
 
     /// Lets `seed` draw the tests' configurations.
     pub(crate) fn with_seed(self, seed: Seed) -> StandardSuite {
-        StandardSuite { seed: Some(seed), ..self }
+        StandardSuite { seed: Some(seed), latest: RefCell::default(), ..self }
     }
 
     /// Returns the names of all tests that the suite may have.
@@ -383,7 +388,17 @@ impl StandardSuite {
     }
 
     fn survey(&self, variant: &Variant, outcomes: &Outcomes) -> Survey {
-        Survey::new(&self.space, variant, outcomes, self.failover, self.seed)
+        let outcomes = survey::decisive(&self.space.subject, variant, outcomes);
+        let mut latest = self.latest.borrow_mut();
+        if let Some((basis, survey)) = latest.get(&variant.name)
+            && *basis == outcomes
+        {
+            return survey.clone();
+        }
+
+        let survey = Survey::new(&self.space, variant, &outcomes, self.failover, self.seed);
+        latest.insert(variant.name.clone(), (outcomes, survey.clone()));
+        survey
     }
 
     /// Returns each finished test's outcome. A repeated test must have finished all its runs, and

@@ -374,6 +374,21 @@ impl Survey {
     }
 }
 
+/// Returns the outcomes that a guarantee's survey depends on: the measurements, and the tests that left a gap.
+pub(super) fn decisive(subject: &Subject, variant: &Variant, outcomes: &Outcomes) -> Outcomes {
+    let mut decisive = Outcomes::new();
+    for test in list::instances(variant) {
+        let name = test_name(subject, variant, &test);
+        let Some(outcome) = outcomes.get(&name) else { continue };
+
+        let has_missed = test.template.at_each_transition.is_some() && outcome.skipped_a_fault;
+        if test.template.measures.is_some() || outcome.had_more_requests || has_missed {
+            decisive.insert(name, *outcome);
+        }
+    }
+    decisive
+}
+
 /// Returns a standard test's identity.
 pub(super) fn test_id(subject: &Subject, variant: &Variant, test: &Instance) -> TestId {
     TestId { guarantee: guarantee_name(subject, variant), name: test.name(), is_standard: true }

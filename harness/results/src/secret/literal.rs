@@ -263,8 +263,9 @@ mod tests {
 
     #[test]
     fn passwords_are_taken_out_of_a_suite_and_put_back() {
+        // The names are numbered in the whole process, so no other test may use this key.
         let suite = json!({
-            "target": { "redis": { "password": "gardenia" } },
+            "target": { "redis": { "redis-password": "gardenia" } },
             "tests": [{ "target": {
                 "run": "kv --upstream db://gardener:Zq81/kkP0x7@db/shop --again Zq81/kkP0x7",
                 "set": { "admin-token": { "default": "0041", "about": "a token" } },
@@ -278,7 +279,10 @@ mod tests {
         for password in ["gardenia", "kkP0x7", "0041", "teria", "hyacinth"] {
             assert!(!saved.to_string().contains(password), "{saved}");
         }
-        assert_eq!(saved["target"]["redis"]["password"], "{env.SPLITBRAIN_SECRET_PASSWORD}");
+        assert_eq!(
+            saved["target"]["redis"]["redis-password"],
+            "{env.SPLITBRAIN_SECRET_REDIS_PASSWORD}"
+        );
         assert_eq!(crate::secret::masked("hyacinth-3"), "{env.SPLITBRAIN_SECRET_AUTHORIZATION}");
 
         put_back(&mut saved).unwrap();

@@ -98,9 +98,9 @@ fn garbage() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 #[test]
 fn a_gigabyte_of_garbage_is_rejected_early_with_its_position() {
     // A debug build parses these for several seconds before it reaches the limit.
-    let slow = ["line feeds", "an endless string", "an endless word", "an endless comment"];
+    let is_slow = |what: &str| what == "line feeds" || what.starts_with("an endless");
     for (what, head, unit) in garbage() {
-        if slow.contains(&what) && !long_tests::are_wanted() {
+        if is_slow(what) && !long_tests::are_wanted() {
             continue;
         }
         // Long tests try every reader; otherwise only the detected one.
