@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures how fast `splitbrain explore` finds known bugs, beside random faults. docs/internals/benchmarks.md explains it.
+# Measures how fast `splitbrain explore` finds known bugs, beside random faults.
 # Usage: scripts/bench/bugs.sh [--budget SECONDS] [--seeds 1,2,3] [PATTERN...]      (--help has more)
 # SPLITBRAIN=FILE uses that binary instead of building one.
 set -eu

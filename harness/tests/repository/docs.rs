@@ -357,6 +357,13 @@ fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
 
 #[test]
 #[ignore = "long"]
+fn the_complete_target_passes_as_its_page_says() {
+    let page = fs::read_to_string(root().join("docs/guides/raft-store.md")).unwrap();
+    assert_eq!(execute(&page, shows), 1);
+}
+
+#[test]
+#[ignore = "long"]
 fn a_script_gets_its_verdict_as_its_page_says() {
     assert_eq!(execute(&section("applications.md", "From a script to a verdict"), shows), 1);
 }

@@ -2,6 +2,7 @@
 
 mod architecture;
 mod ci_steps;
+mod cli_reference;
 mod docs;
 mod key_reference;
 mod layers;

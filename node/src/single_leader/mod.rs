@@ -3,8 +3,7 @@
 //! The leader appends entries to a log and sends them to its followers. Committed entries are
 //! applied to the state machine. With all safeguards on, this is Raft (Ongaro and Ousterhout, "In
 //! search of an understandable consensus algorithm", 2014). Other settings give, for example,
-//! asynchronous replication with failover. All settings run the same code, and
-//! `node/internals.md` lists where each switch is read.
+//! asynchronous replication with failover. All settings run the same code.
 //!
 //! A [`Core`] has a [`Role`], and a [`Context`] for the state that survives role changes.
 //! Role-specific logic lives in [`Leader`], [`Follower`] and [`Candidate`]. `Core`'s own methods

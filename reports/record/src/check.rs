@@ -150,7 +150,7 @@ impl Proof {
 }
 
 /// Why a check's outcome is unknown. A cause early in this list often leads to the later ones, so a
-/// result's reason names the earliest. `docs/reference/results.md` gives the remedy for each.
+/// result's reason names the earliest. `docs/guides/undecided.md` gives the remedy for each.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]

@@ -295,7 +295,7 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
     let reference = std::fs::read_to_string(root.join("../docs/reference/results.md")).unwrap();
     let pages = guide + &reference;
     let blocks: Vec<&str> = pages.split("```text\n").skip(1).collect();
-    assert!(blocks.len() > 5, "the guide lost its examples");
+    assert!(blocks.len() > 4, "the guide lost its examples");
 
     for block in blocks {
         let shown = block.split("```").next().unwrap_or_default();

@@ -10,7 +10,7 @@ use splitbrain_campaign::replay::{
 use splitbrain_campaign::suite;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::proof::Evidence;
-use splitbrain_record::{Diagnostic, RunResult};
+use splitbrain_record::{Diagnostic, RunId, RunResult};
 use splitbrain_reports::text::{self, ProofReport};
 use splitbrain_results::directory;
 use splitbrain_runner::batch::{Batch, Targets};
@@ -94,9 +94,11 @@ pub(super) fn main(args: &Args, pool: &Pool, cli: &clap::Command) -> CommandResu
     let current = current.filter(|_| summary.result == RunResult::Pass && plan.image().is_none());
     notes.extend(advice(&proof, current.as_ref()));
     let results = &campaign.batch.directory;
-    let regression = current.map(|current| regression(args, &current, &recorded, &kinds));
-    if let Some((_, yaml)) = &regression {
-        directory::write_masked(&results.path().join("regression.yaml"), yaml)?;
+    let mut regression = None;
+    if let Some(current) = &current {
+        let (place, yaml) = regression_test(args, current, &recorded, &kinds);
+        directory::write_masked(&results.path().join("regression.yaml"), &yaml)?;
+        regression = Some(standard_command(current, &recorded).unwrap_or((place, yaml)));
     }
 
     let report = ProofReport { suite: &summary, notes: &notes, regression };
@@ -177,8 +179,24 @@ fn advice(proof: &Proof, fixed: Option<&CurrentSuite>) -> Option<String> {
         .then(|| format!("`known` in {source} still tolerates {symptom}: remove this bug's entry"))
 }
 
+/// If the run is a standard test's, returns where to put the command that repeats its draw, and that command.
+/// The recorded command line's settings may be secrets, so a run that had any gets a copy of the test instead.
+fn standard_command(current: &CurrentSuite, recorded: &RecordedRun) -> Option<(String, String)> {
+    let id = &recorded.plan.id;
+    if *id != RunId::new(id.test.clone()) || !id.test.is_standard || !current.given.is_empty() {
+        return None;
+    }
+
+    let CurrentSuite { suite, source, is_editable, .. } = current;
+    let has_standard_tests = *is_editable && (suite.standard || suite.tests.is_empty());
+    let option = if has_standard_tests { "" } else { " --standard" };
+    let (source, seed) = (shlex::try_quote(source).ok()?, &recorded.suite.as_ref()?.seed);
+    let command = format!("splitbrain run {source}{option} --only {} --seed {seed}", id.test);
+    Some(("add this command to your CI job".to_string(), command))
+}
+
 /// Returns where to put the regression test, and its YAML.
-fn regression(
+fn regression_test(
     args: &Args,
     current: &CurrentSuite,
     recorded: &RecordedRun,

@@ -20,7 +20,7 @@ pub(in crate::cli) fn add_to(topics: &mut Vec<Topic>) {
 
 /// Explains a reason why a check can be unknown, with its remedy.
 fn cause(cause: Cause) -> Topic {
-    let mut lines = include_str!("../../../../docs/reference/results.md").lines();
+    let mut lines = include_str!("../../../../docs/guides/undecided.md").lines();
     let row = lines.find_map(|line| line.strip_prefix(&format!("| `{cause}` | ")));
     let text = row.expect("the page lists every cause").replace(" |", "");
     let topic = Topic::term(cause, paragraph(&format!("{cause}: "), &text));

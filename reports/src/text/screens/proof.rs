@@ -62,7 +62,7 @@ pub struct ProofReport<'a> {
     pub suite: &'a SuiteRecord,
     /// What else the user should know.
     pub notes: &'a [String],
-    /// Where to put the regression test, and its YAML.
+    /// Where to put the regression test, and its text.
     pub regression: Option<(String, String)>,
 }
 

@@ -118,7 +118,7 @@ pub(crate) fn describe(
     if has_passed {
         passed(doc, own, detail);
     }
-    standard::scope(doc, suite, known_bugs::prevented(own));
+    standard::scope(doc, suite, known_bugs::prevented(own), medium);
 
     known_bugs::section(doc, own);
 

@@ -6,53 +6,90 @@
 //! Not tested:
 //!   - clock-skew: not applicable, because no node read its wall clock
 //! ```
+//!
+//! The screen only names what a pass can do without, and leaves the reasons to the report.
 
 use std::collections::BTreeSet;
 
+use splitbrain_history::Kind;
 use splitbrain_judge::HIDDEN_EXIT;
 use splitbrain_record::{
-    Obstacle, Resources, RunResult, StandardScope, SuiteRecord, Untested, Use,
+    Obstacle, Resources, RunResult, StandardScope, SuiteRecord, Untested, Use, units,
 };
 
+use crate::text::failure::symptoms::Medium;
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 
 /// Adds a paragraph for each guarantee of the standard suite, and what no guarantee's tests covered.
 /// `prevented` says what known bugs prevented.
-pub(crate) fn scope(doc: &mut Document, suite: &SuiteRecord, prevented: Vec<String>) {
+pub(crate) fn scope(
+    doc: &mut Document,
+    suite: &SuiteRecord,
+    prevented: Vec<String>,
+    medium: Medium,
+) {
     let mut others = prevented;
     if suite.runs.iter().any(|run| run.remarks.iter().any(|remark| remark == HIDDEN_EXIT)) {
         others.push(format!("crashes of child processes: {HIDDEN_EXIT}"));
     }
 
-    let mut left_out = suite.plan.over_budget.clone();
+    let over_budget = &suite.plan.over_budget;
     if let [only] = &suite.plan.standard[..] {
         paragraph(doc, only);
-        if only.stopped_by.is_some() {
-            return;
+        if only.stopped_by.is_none() {
+            let (detailed, summary) = divide(&only.untested, medium);
+            not_tested(doc, &[over_budget.clone(), detailed].concat(), others, summary);
         }
-        left_out.extend_from_slice(&only.untested);
-        return not_tested(doc, &left_out, others);
+        return;
     }
 
     for scope in &suite.plan.standard {
         paragraph(doc, scope);
         if scope.stopped_by.is_none() {
-            not_tested(doc, &scope.untested, Vec::new());
+            let (detailed, summary) = divide(&scope.untested, medium);
+            not_tested(doc, &detailed, Vec::new(), summary);
         }
     }
-    if !left_out.is_empty() || !others.is_empty() {
+    if !over_budget.is_empty() || !others.is_empty() {
         doc.gap();
-        not_tested(doc, &left_out, others);
+        not_tested(doc, over_budget, others, None);
     }
 }
 
-fn not_tested(doc: &mut Document, tests: &[Untested], others: Vec<String>) {
-    if !tests.is_empty() || !others.is_empty() {
-        doc.item("", "Not tested:");
-        doc.items("  - ", others);
-        untested(doc, tests);
+/// Returns the gaps whose reasons `medium` gives, and a phrase that names the others.
+fn divide(all: &[Untested], medium: Medium) -> (Vec<Untested>, Option<String>) {
+    let needs_reason =
+        |test: &Untested| medium != Medium::Screen || test.obstacle.waiver().is_some();
+    let (detailed, brief): (Vec<_>, Vec<_>) = all.iter().cloned().partition(needs_reason);
+
+    let kinds = Kind::names();
+    let (workloads, tests): (Vec<_>, Vec<_>) =
+        brief.iter().partition(|test| kinds.contains(&test.name));
+    let mut names: Vec<String> = tests.into_iter().map(name).collect();
+    names.dedup();
+    if !workloads.is_empty() {
+        names.push(units::counted(workloads.len() as u64, "more workload"));
     }
+
+    let summary = format!("{} (the report says why)", words::row(&names));
+    (detailed, (!names.is_empty()).then_some(summary))
+}
+
+fn not_tested(
+    doc: &mut Document,
+    tests: &[Untested],
+    others: Vec<String>,
+    summary: Option<String>,
+) {
+    if tests.is_empty() && others.is_empty() {
+        return doc.items("", summary.map(|summary| format!("Not tested: {summary}.")));
+    }
+
+    doc.item("", "Not tested:");
+    doc.items("  - ", others);
+    untested(doc, tests);
+    doc.items("  - ", summary);
 }
 
 fn paragraph(doc: &mut Document, scope: &StandardScope) {

@@ -1,4 +1,4 @@
-# Reproduces published bugs in PySyncObj 0.3.11, Debian's version. docs/bugs.md explains each test.
+# Reproduces published bugs in PySyncObj 0.3.11, Debian's version. docs/bugs.md lists them.
 suite: pysyncobj
 target: pysyncobj
 defaults: { clients: 9, rate: 60, duration: 12s, timeout: 2s }
