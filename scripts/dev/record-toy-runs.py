@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Turns the runs of the cluster tests into cases for the judge, which then need no cluster.
 
-Usage: SPLITBRAIN_RECORD_RUNS=DIRECTORY cargo test --test harness -- --include-ignored --skip readme::
+Usage: mkdir DIRECTORY
+       SPLITBRAIN_RECORD_RUNS=DIRECTORY cargo test --test harness -- --include-ignored verdicts::
        scripts/dev/record-toy-runs.py DIRECTORY
 
 A case is one gzip file: the events, an empty line, and the history. Its name ends with the exit code that the
@@ -14,7 +15,8 @@ import shutil
 import sys
 from pathlib import Path
 
-CASES = Path(__file__).resolve().parents[2] / "reports/judge/tests/toy-runs"
+ROOT = Path(__file__).resolve().parents[2]
+CASES = ROOT / "reports/judge/tests/toy-runs"
 # Larger runs would add more to the repository than to the tests.
 BYTES_MAX = 20_000
 
@@ -33,7 +35,10 @@ for run in Path(sys.argv[1]).glob("*.[013]"):
     if setup["purpose"] != "test" or setup.get("alongside"):
         continue
 
-    text = re.sub(rb"/tmp/\.tmp\w+", b".", events + b"\n" + read(run, "history.jsonl"))
+    # The loaded files only describe this machine.
+    events = re.sub(rb'(?m)^.*"event":\{"loaded":.*\n', b"", events)
+    paths = rb"/tmp/\.tmp\w+|" + re.escape(bytes(ROOT))
+    text = re.sub(paths, b".", events + b"\n" + read(run, "history.jsonl"))
     case = gzip.compress(text, mtime=0)
     if len(case) <= BYTES_MAX:
         (CASES / f"{run.name}.gz").write_bytes(case)

@@ -97,7 +97,9 @@ fn a_follower_must_return_each_element_by_its_key() {
 #[test]
 #[ignore = "long"]
 fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
-    with_a_follower_that_hides_a_key().run("consistency: sequential").ends(FAIL, &["stale"]);
+    with_a_follower_that_hides_a_key()
+        .run("consistency: sequential")
+        .ends(FAIL, &["sequential fail"]);
 }
 
 #[test]
