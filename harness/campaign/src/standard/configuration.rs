@@ -9,13 +9,16 @@ use std::collections::BTreeMap;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use serde_json::{Value as Json, json};
 use splitbrain_history::seed::{Seed, Stream};
+use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::Run;
 use splitbrain_targets::Settings;
 
+use super::StandardSuite;
 use super::coverage::Coverage;
 use super::estimate::Priority;
 use super::fit::Store;
 use super::list::{Instance, Size, instances};
+use super::survey::test_name;
 use crate::plans::calibration::Calibration;
 use crate::plans::catalog::check_need;
 use crate::plans::space::Space;
@@ -155,6 +158,38 @@ pub(super) fn deal(
         configurations.insert(test.name(), configuration);
     }
     configurations
+}
+
+impl StandardSuite {
+    /// Refuses to rerun tests if `seed` now gives one of them another setting than it has drawn `before`. Its
+    /// pass would say nothing about the failure.
+    pub fn check_draws(
+        &self,
+        seed: Seed,
+        before: &BTreeMap<String, Vec<String>>,
+    ) -> Result<(), Diagnostic> {
+        let subject = &self.space.subject;
+        for variant in &subject.variants {
+            let dealt = deal(&self.space, variant, seed);
+            for test in instances(variant) {
+                let name = test_name(subject, variant, &test);
+                let Some(now) = dealt.get(&test.name()) else { continue };
+
+                let earlier = before.get(&name).into_iter().flatten();
+                for (setting, old) in earlier.filter_map(|drawn| drawn.split_once('=')) {
+                    if let Some(new) = now.settings.get(setting).filter(|new| *new != old) {
+                        return Err(Diagnostic::new(
+                            format!(
+                                "--failed: {name} failed with {setting}={old}, but would now draw {new}"
+                            ),
+                            format!("add --set {setting}={old}, or run the whole suite"),
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the cluster sizes that a test may draw, the usual one first. Each can lose a node.

@@ -293,8 +293,9 @@ impl StandardSuite {
         waived: &[Waiver],
         plan: &mut SuitePlan,
     ) {
-        for survey in self.surveys(&self.outcomes(finished)) {
-            let mut scope = self.scope(survey, finished);
+        let surveys = self.surveys(&self.outcomes(finished));
+        for (variant, survey) in self.space.subject.variants.iter().zip(surveys) {
+            let mut scope = self.scope(variant, survey, finished);
             let is_own = |test: &TestId| test.is_standard && test.guarantee == scope.guarantee;
             let has_runs = finished.iter().any(|run| is_own(&run.id.test));
             let without_images = without_images.iter().filter(|(test, _)| is_own(test));
@@ -320,13 +321,19 @@ impl StandardSuite {
     }
 
     /// Returns a survey's scope, without any claim about the tests that did not run.
-    fn scope(&self, survey: Survey, finished: &[RunRecord]) -> StandardScope {
+    fn scope(&self, variant: &Variant, survey: Survey, finished: &[RunRecord]) -> StandardScope {
         let Survey { mut scope, tests, .. } = survey;
+        let has_run = |test: &&ReadyTest| finished.iter().any(|run| run.id.test == test.id);
+        let ran: Vec<&ReadyTest> = tests.iter().filter(has_run).collect();
+
+        // Another part may have the values that this one lacks.
+        let covered =
+            if self.selection.part.is_some() { tests.iter().collect() } else { ran.clone() };
+        scope.untested.extend(survey::undrawn(&self.space.subject, variant, &covered));
         self.retain_selected(&mut scope);
 
-        let has_run = |test: &&ReadyTest| finished.iter().any(|run| run.id.test == test.id);
         let mut coverage = Coverage::default();
-        tests.iter().filter(has_run).for_each(|test| coverage.add(&test.run));
+        ran.iter().for_each(|test| coverage.add(&test.run));
         let used = coverage.names();
         if scope.workloads.iter().any(|workload| used.contains(workload)) {
             scope.workloads.retain(|workload| used.contains(workload));

@@ -193,7 +193,6 @@ impl Survey {
         }
 
         if seed.is_some() && survey.failover.is_some() {
-            survey.list_undrawn(&space.subject, variant);
             survey.list_lost_size(&drawn);
         }
         survey.list_workloads(space, variant);
@@ -287,27 +286,6 @@ impl Survey {
         });
     }
 
-    /// Lists the values in the target's `vary` that no test has.
-    fn list_undrawn(&mut self, subject: &Subject, variant: &Variant) {
-        let drawn: BTreeSet<(String, String)> =
-            self.tests.iter().flat_map(|test| test.configuration.settings_in(&test.run)).collect();
-
-        for (setting, values) in subject.varied_settings(variant) {
-            for value in values
-                .into_iter()
-                .filter(|value| !drawn.contains(&(setting.clone(), value.clone())))
-            {
-                let obstacle =
-                    Obstacle::Target("no test drew that value, or could run with it".to_string());
-                self.scope.untested.push(Untested {
-                    name: format!("{setting}={value}"),
-                    is_partial: false,
-                    obstacle,
-                });
-            }
-        }
-    }
-
     /// Lists the large cluster as not tested, if no test that has `drawn` it could run with it.
     fn list_lost_size(&mut self, drawn: &BTreeMap<String, Configuration>) {
         let was_drawn = drawn.values().any(|configuration| configuration.nodes == LARGE);
@@ -372,6 +350,25 @@ impl Survey {
         self.scope.workloads = coverage.names();
         self.scope.untested.extend(coverage.untested(&space.combinable_workloads(), variant));
     }
+}
+
+/// Lists the values in the target's `vary` that none of these `tests` has.
+pub(super) fn undrawn(subject: &Subject, variant: &Variant, tests: &[&ReadyTest]) -> Vec<Untested> {
+    let targets = tests.iter().filter_map(|test| test.run.target.as_ref());
+    let had: BTreeSet<(String, String)> =
+        targets.flat_map(|target| target.with_defaults(&subject.kinds).all_settings()).collect();
+
+    let mut untested = Vec::new();
+    for (setting, values) in subject.varied_settings(variant) {
+        for value in values {
+            let name = format!("{setting}={value}");
+            if !had.contains(&(setting.clone(), value)) {
+                let obstacle = Obstacle::Target("no test that ran drew that value".to_string());
+                untested.push(Untested { name, is_partial: false, obstacle });
+            }
+        }
+    }
+    untested
 }
 
 /// Returns the outcomes that a guarantee's survey depends on: the measurements, and the tests that left a gap.

@@ -2,7 +2,9 @@
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::Capability;
-use splitbrain_record::{FaultId, FaultKind, FaultRecord, Obstacle, Resources, RunResult, Use};
+use splitbrain_record::{
+    FaultId, FaultKind, FaultRecord, Obstacle, Resources, RunResult, SuitePlan, Use,
+};
 use splitbrain_runner::suite;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
@@ -472,12 +474,30 @@ fn one_suite_has_every_pair_of_the_listed_values() {
 }
 
 #[test]
-fn a_value_that_no_test_drew_is_listed() {
-    let values: Vec<String> = (0..40).map(|number| format!("v{number}")).collect();
-    let survey = drawn(&format!("explore: {{ vary: {{ sync: [{}] }} }}", values.join(", ")), 1);
+fn a_value_is_listed_unless_a_test_that_ran_has_drawn_it() {
+    let suite = standard(small("explore: { vary: { sync: [a, b] } }")).with_seed(Seed(1));
+    let listed = |tests: &[&str]| {
+        let ids = suite.ids().filter(|test| tests.contains(&test.name.as_str()));
+        let finished: Vec<_> = ids.map(|test| passed_run(RunId::new(test))).collect();
+        let mut plan = SuitePlan::default();
+        suite.conclude(&finished, &[], &[], &mut plan);
+        plan.standard[0].untested.iter().filter(|test| test.name.starts_with("sync=")).count()
+    };
 
-    let listed = survey.scope.untested.iter().filter(|test| test.name.starts_with("sync="));
-    assert_eq!(listed.count(), values.len() - survey.tests[3..].len());
+    assert_eq!(listed(&["nothing-breaks", "kill", "partition"]), 2);
+    assert_eq!(listed(&["nothing-breaks", "kill", "partition", "pause"]), 1);
+}
+
+#[test]
+fn a_failure_is_not_rerun_with_another_value_than_it_drew() {
+    let suite = standard(small("explore: { vary: { sync: [a, b] } }"));
+    let is_accepted = |drawn: &str| {
+        let before = [("pause".to_string(), vec![drawn.to_string()])].into();
+        suite.check_draws(Seed(1), &before).is_ok()
+    };
+
+    assert_ne!(is_accepted("sync=a"), is_accepted("sync=b"));
+    assert!(is_accepted("5 nodes"));
 }
 
 #[test]

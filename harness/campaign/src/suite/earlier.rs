@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{FaultKind, RunResult, SuiteRecord, TestId};
+use splitbrain_record::{FaultKind, RunResult, RunRole, SuiteRecord, TestId};
 use splitbrain_results::directory::{SuiteDirectory, created_at};
 
 use crate::campaign::log::Log;
@@ -23,6 +23,8 @@ pub struct Earlier(Vec<PathBuf>);
 pub struct Failed {
     /// The tests, by the names that `--only` takes.
     pub tests: BTreeSet<String>,
+    /// What each of them drew.
+    pub drawn: BTreeMap<String, Vec<String>>,
     /// That command's results.
     pub directory: PathBuf,
     /// The arguments behind those results.
@@ -95,7 +97,13 @@ impl Earlier {
             }
             if !tests.is_empty() {
                 let (seed, repeat) = (Seed(log.header.seed), summary.repeat);
-                failed.push(Failed { tests, directory: path.to_path_buf(), request, seed, repeat });
+                let runs = summary.runs.iter().filter(|run| run.id.role == RunRole::Test);
+                let mut drawn: BTreeMap<_, _> =
+                    runs.map(|run| (run.id.test.to_string(), run.drawn.clone())).collect();
+                drawn.retain(|test, _| tests.contains(test));
+
+                let directory = path.to_path_buf();
+                failed.push(Failed { tests, drawn, directory, request, seed, repeat });
             }
         }
         Ok(failed)

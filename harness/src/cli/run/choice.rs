@@ -1,5 +1,6 @@
 //! What to test in one suite. It comes from the command line, or with `--failed` from earlier results.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use splitbrain_campaign::campaign::request::Request;
@@ -31,6 +32,8 @@ pub(super) struct Choice {
     pub waive: Vec<Waiver>,
     pub accept_bugs: bool,
     pub seed: Option<Seed>,
+    /// With `--failed`, what each test has to draw again.
+    pub drawn: BTreeMap<String, Vec<String>>,
 }
 
 impl Choice {
@@ -52,6 +55,7 @@ impl Choice {
             waive: args.waive.clone(),
             accept_bugs: args.accept_bugs,
             seed: args.seed,
+            drawn: BTreeMap::new(),
         }
     }
 

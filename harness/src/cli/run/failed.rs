@@ -78,7 +78,9 @@ pub(super) fn choices(args: &Args) -> Result<Vec<Choice>, Failure> {
 
 /// Completes what the command line has `given` with the options under which the tests failed.
 fn inherit(args: &Args, mut given: Choice, failed: Failed) -> Result<Choice, Failure> {
-    let Failed { tests, directory, request, seed, repeat } = failed;
+    let Failed { tests, mut drawn, directory, request, seed, repeat } = failed;
+    drawn.retain(|test, _| tests.contains(test) && args.seed.is_none());
+    given.drawn = drawn;
     given.only = tests.into_iter().collect();
     given.standard = request.standard;
     given.repeat = args.repeat.or(repeat).unwrap_or(1);

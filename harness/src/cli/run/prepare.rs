@@ -61,6 +61,11 @@ pub(super) fn prepare(
     suite.accept_bugs |= choice.accept_bugs;
     let has_standard_tests = suite.has_standard_tests();
     let standard = prepare_standard(args, &mut choice, &mut suite, pool, kinds)?;
+    if let Some(standard) = &standard
+        && args.failed
+    {
+        standard.check_draws(seed, &choice.drawn).map_err(Failure::usage)?;
+    }
     if !choice.is_standard() && !has_standard_tests {
         if args.failed {
             let names: Vec<String> = suite.tests.iter().map(|test| test.name.clone()).collect();
