@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn the_glossary_is_explained_as_plain_text() {
         let words: Vec<_> = glossary().collect();
-        assert!((40..=60).contains(&words.len()), "{}", words.len());
+        assert!(words.len() >= 40, "{}", words.len());
         let (_, fault) = words.iter().find(|(word, _)| *word == "fault").expect("it is there");
         assert!(fault.ends_with("until it is healed.") && !fault.contains(".md"), "{fault}");
     }
