@@ -1,4 +1,4 @@
-# Reproduces a published bug in hashicorp/raft 1.7.3. docs/bugs.md explains it.
+# Reproduces a published bug in hashicorp/raft 1.7.3. docs/bugs.md links to its report.
 suite: hashicorp-raft-bugs
 target: hashicorp-raft
 defaults: { clients: 12, rate: 80, timeout: 1s }

@@ -1,4 +1,4 @@
-# A published bug in hashicorp/raft 1.7.3 (issue 695), which docs/bugs.md explains. A heartbeat from the new leader
+# A published bug in hashicorp/raft 1.7.3 (issue 695), which docs/bugs.md lists. A heartbeat from the new leader
 # changes the term while the old one is about to append entries, so it appends them in the new term.
 suite: hashicorp-raft-race
 target: hashicorp-raft
