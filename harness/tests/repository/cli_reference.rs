@@ -47,7 +47,8 @@ fn page(mut program: Command) -> String {
 
     let mut page = format!("{INTRODUCTION}\n| command | purpose |\n|---|---|\n");
     for command in subcommands(&program) {
-        let (name, about) = (command.get_name(), command.get_about().unwrap());
+        let name = command.get_name();
+        let about = command.get_about().unwrap();
         page += &format!("| [`{name}`](#{name}) | {} |\n", cell(&about.to_string()));
     }
 

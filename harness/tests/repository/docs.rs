@@ -87,7 +87,7 @@ fn pages_below(directory: &Path) -> Vec<PathBuf> {
 /// Returns all pages that we write, except ARCHITECTURE.md.
 fn pages() -> Vec<PathBuf> {
     let mut pages = pages_below(&root().join("docs"));
-    // This page is generated, and names the program in paths too.
+    // This generated page has paths such as ~/.local/share/splitbrain, which would look like commands.
     pages.retain(|page| !page.ends_with("reference/cli.md"));
     pages.extend(pages_below(&root().join("node")));
     pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|file| root().join(file)));

@@ -211,5 +211,5 @@ fn a_store_must_resolve_its_peers_again_once_they_have_moved() {
     };
 
     run("none", PASS, &["address 127."]);
-    run("resolves-once", FAIL, &[]);
+    run("resolves-once", FAIL, &["divergence"]);
 }

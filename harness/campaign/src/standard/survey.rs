@@ -291,7 +291,8 @@ impl Survey {
         let was_drawn = drawn.values().any(|configuration| configuration.nodes == LARGE);
         if was_drawn && self.tests.iter().all(|test| test.configuration.nodes != LARGE) {
             let why = "the tests that drew that size could not run with it".to_string();
-            let (name, obstacle) = (format!("{LARGE} nodes"), Obstacle::Target(why));
+            let name = format!("{LARGE} nodes");
+            let obstacle = Obstacle::Target(why);
             self.scope.untested.push(Untested { name, is_partial: false, obstacle });
         }
     }

@@ -190,7 +190,8 @@ fn standard_command(current: &CurrentSuite, recorded: &RecordedRun) -> Option<(S
     let CurrentSuite { suite, source, is_editable, .. } = current;
     let has_standard_tests = *is_editable && (suite.standard || suite.tests.is_empty());
     let option = if has_standard_tests { "" } else { " --standard" };
-    let (source, seed) = (shlex::try_quote(source).ok()?, &recorded.suite.as_ref()?.seed);
+    let source = shlex::try_quote(source).ok()?;
+    let seed = &recorded.suite.as_ref()?.seed;
     let command = format!("splitbrain run {source}{option} --only {} --seed {seed}", id.test);
     Some(("add this command to your CI job".to_string(), command))
 }
