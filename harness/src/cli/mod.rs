@@ -151,7 +151,7 @@ enum Action {
     Cluster(cluster::ClusterAction),
     /// Merge the results of `run --part` into one report
     Merge(merge::Args),
-    /// Pack results into a tar file that is safe to share
+    /// Pack results into a tar file, leaving out files that hold a secret
     Archive(archive::Args),
     /// Remove old runs; failed ones are kept longest
     Prune(prune::Args),
