@@ -4,7 +4,7 @@
 Usage: scripts/dev/compare-stores.py DIRECTORY STORE
 
 The store must be installed. The results stay in DIRECTORY/STORE. A suite that does not finish within 20 minutes is
-stopped, and gets no row. SPLITBRAIN=FILE names the program.
+stopped, and the same command continues it. SPLITBRAIN=FILE names the program.
 """
 import json
 import os
@@ -52,6 +52,14 @@ DURABLE_VARIANTS = {
     "redis-cluster": {**DURABLE, "skip": {"membership": "a spare becomes a new shard"}},
 }
 
+# The standard suite promotes a node by hand only after a kill, when it is rarely behind. Without a warning, these
+# rows would suggest that asynchronous replication is safe.
+WARNINGS = {
+    "mysql": "**a failover can lose commits,** as `splitbrain run mysql --only source-cut-off` shows",
+    "postgres": "**a failover can lose commits,** as `splitbrain run postgres --only primary-cut-off` shows",
+}
+NAMED_TESTS_MAX = 3
+
 
 def suite(store):
     """Returns a suite without tests, whose target has none of our safe settings and exceptions.
@@ -69,13 +77,17 @@ def run_store(store, out):
     file = out / f"{store}.yaml"
     file.write_text(suite(store))
 
-    with subprocess.Popen([PROGRAM, "run", file, "--seed", "1", "--quiet", "--out", out]) as process:
+    command = [PROGRAM, "run", file, "--seed", "1", "--quiet", "--out", out]
+    if (out / "latest").exists():
+        command += ["--resume", out / "latest"]
+
+    with subprocess.Popen(command) as process:
         try:
             code = process.wait(LIMIT_MINUTES * 60)
         except subprocess.TimeoutExpired:
             # SIGTERM lets Splitbrain stop its nodes.
             process.terminate()
-            sys.exit(f"{store} gets no row: its suite did not finish within {LIMIT_MINUTES} minutes")
+            sys.exit(f"{store} has no row yet: stopped after {LIMIT_MINUTES} minutes; run this command again")
 
     if code not in VERDICTS:
         sys.exit(f"{store} gets no row: Splitbrain exited with code {code}")
@@ -93,7 +105,7 @@ def recognition(finding):
 
 
 def findings(runs):
-    """Returns a line for each kind of failure, with the tests that showed it."""
+    """Returns a line for each kind of failure, with the tests that showed it. Symptoms that go together share one."""
     tests = {}
     for run in runs:
         if run["result"] == "fail":
@@ -102,7 +114,17 @@ def findings(runs):
                 # The inner dictionary is a set that keeps the tests in order.
                 tests.setdefault((finding["symptom"], recognition(finding)), {})[run["name"]] = None
 
-    return [f"`{symptom}` in {', '.join(names)} ({known})" for (symptom, known), names in sorted(tests.items())]
+    symptoms = {}
+    for (symptom, known), names in sorted(tests.items()):
+        symptoms.setdefault((tuple(names), known), []).append(f"`{symptom}`")
+
+    return [f"{', '.join(found)} in {listed(names)} ({known})" for (names, known), found in symptoms.items()]
+
+
+def listed(names: tuple[str, ...]) -> str:
+    """Names the first tests, and counts the others."""
+    others = len(names) - NAMED_TESTS_MAX
+    return ", ".join(names[:NAMED_TESTS_MAX]) + (f" and {others} more" if others > 0 else "")
 
 
 def gaps(runs):
@@ -125,7 +147,8 @@ def row(store, summary):
 
     checked = "linearizability" if store in LINEARIZABLE else "lost writes"
     passed = sum(run["result"] == "pass" for run in runs)
-    lines = (findings(runs) or ["none"]) + gaps(runs)
+    warnings = [WARNINGS[store]] if store in WARNINGS else []
+    lines = (warnings + findings(runs) or ["none"]) + gaps(runs)
     return f"| {name} | {checked} | {passed} of {len(runs)} | {'<br>'.join(lines)} |\n"
 
 

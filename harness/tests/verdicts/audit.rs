@@ -66,7 +66,7 @@ fn an_append_of_the_audit_must_keep_the_older_elements() {
 #[test]
 #[ignore = "long"]
 fn a_store_that_can_create_no_more_keys_does_not_serve() {
-    let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=14");
+    let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=6");
 
     toy.ends(FAIL, &["a key accepted no write", "index-full"]);
 }
