@@ -68,6 +68,7 @@ run_long_tests() { # number of the part
 
   step 5m "installation" "$SPLITBRAIN" install etcd
   link_etcd
+  unpack_engine
   step 20m "long tests" "${ignored_tests[@]}" --exact "${names[@]}"
 }
 

@@ -310,7 +310,7 @@ fn the_service_of_a_run_exits_before_that_of_the_next_starts() {
     "};
     std::fs::write(directory.path().join("two.yaml"), text).unwrap();
     let harness = program::command()
-        .args(["run", "two.yaml", "--quiet"])
+        .args(["run", "two.yaml", "--quiet", "--jobs", "1"])
         .current_dir(directory.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())

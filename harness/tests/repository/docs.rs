@@ -18,6 +18,7 @@ use strum::IntoEnumIterator as _;
 
 use crate::support::program;
 use crate::support::root;
+use crate::support::shipped::files_in;
 use crate::support::terminal::shows;
 
 /// Replaces each shell or workflow variable in a line with `1`.
@@ -426,10 +427,9 @@ fn every_word_of_the_reports_is_explained() {
     let mut words: BTreeSet<String> = texts.flat_map(|text| printed(&text)).collect();
     assert!(words.len() > 60, "{words:?}");
     // The samples lack some kinds of operation and some failure reasons, so add those.
-    let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
     words.extend(splitbrain_history::operation::OpKind::iter().map(|kind| kind.to_string()));
-    for client in ["answer", "driver", "http", "response", "exchange"] {
-        let client = source(&format!("harness/targets/src/client/{client}.rs"));
+    for file in files_in(&root().join("harness/targets/src/client")) {
+        let client = fs::read_to_string(file).unwrap();
         let without_tests = client.split("#[cfg(test)]").next().unwrap();
         let reasons = without_tests.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
