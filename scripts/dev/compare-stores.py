@@ -91,7 +91,12 @@ def run_store(store, out):
 
     if code not in VERDICTS:
         sys.exit(f"{store} gets no row: Splitbrain exited with code {code}")
-    return json.loads((out / "latest/summary.json").read_text())
+
+    # A failure decides the exit code even if the suite was interrupted.
+    summary = json.loads((out / "latest/summary.json").read_text())
+    if any(gap["cause"] == "interrupted" for gap in summary["plan"].get("gaps", [])):
+        sys.exit(f"{store} has no row yet: its suite was interrupted; run this command again")
+    return summary
 
 
 def recognition(finding):
