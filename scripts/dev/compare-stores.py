@@ -4,7 +4,8 @@
 Usage: scripts/dev/compare-stores.py DIRECTORY STORE
 
 The store must be installed. The results stay in DIRECTORY/STORE. A suite that does not finish within 20 minutes is
-stopped, and the same command continues it. SPLITBRAIN=FILE names the program.
+stopped, and the same command continues it. To measure afresh, name another DIRECTORY. SPLITBRAIN=FILE names the
+program.
 """
 import json
 import os

@@ -1,4 +1,4 @@
-//! Packs results into one tar file that is safe to share.
+//! Packs results into one tar file, leaving out files that hold a secret.
 //!
 //! A CI system's own upload drops hidden files, empty directories and modes, and rejects some names,
 //! so a crash image would not replay afterwards. It would also include the files that a run has

@@ -1,4 +1,4 @@
-//! `splitbrain archive`: packs results into one file that is safe to share.
+//! `splitbrain archive`: packs results into one file, leaving out files that hold a secret.
 
 use std::io;
 use std::path::PathBuf;
