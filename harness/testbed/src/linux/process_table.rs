@@ -14,6 +14,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::fs::DirEntryExt as _;
 use std::path::{Path, PathBuf};
 
+use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
@@ -69,23 +70,23 @@ impl ProcessStat {
         })
     }
 
-    /// Returns whether the process cannot execute another instruction: it is stopped, dead, or in a
-    /// system call with SIGSTOP pending. The last case covers a vfork(2) parent, which stays in the
-    /// call while its child is stopped.
+    /// Returns whether the process cannot execute another instruction: it is stopped or dead, or
+    /// it will stop when its system calls return.
     pub fn is_stopped(&self) -> bool {
-        let stops_next = |status: Status| {
-            status.state.starts_with('T') || contains(status.shdpnd, Signal::SIGSTOP)
-        };
         matches!(self.state, 'T' | 't')
             || self.is_dead()
-            || self.state == 'D' && status(self.pid).is_some_and(stops_next)
+            || self.state == 'D' && self.is_stopped_in_system_call()
     }
 
-    /// Returns whether the process's only thread is in a system call, and will stop when that returns.
+    /// Returns whether only uninterruptible system calls keep a stop from completing. That can last
+    /// forever: a thread stays in vfork(2) for as long as its child is stopped.
     pub(crate) fn is_stopped_in_system_call(&self) -> bool {
-        self.state == 'D'
-            && self.is_stopped()
-            && status(self.pid).is_some_and(|status| status.threads == 1)
+        let states: Vec<char> = threads(self.pid).map(|thread| thread.state).collect();
+        let is_pending = |status: Status| contains(status.shdpnd, Signal::SIGSTOP);
+
+        states.contains(&'D')
+            && states.iter().all(|state| matches!(state, 'D' | 'T' | 'Z' | 'X'))
+            && (states.contains(&'T') || status(self.pid).is_some_and(is_pending))
     }
 
     /// Returns whether the process has exited, even if it has not been reaped.
@@ -111,9 +112,28 @@ impl ProcessStat {
 
     /// Sends a signal, unless the process has exited and its ID has been reused.
     pub(crate) fn signal(&self, signal: Signal) {
-        if ProcessStat::read(self.pid).is_some_and(|now| now.started == self.started) {
-            // The process may exit at any moment.
-            let _ = kill(Pid::from_raw(self.pid as i32), signal);
+        if ProcessStat::read(self.pid).is_none_or(|now| now.started != self.started) {
+            return;
+        }
+
+        // The process may exit at any moment.
+        let _ = kill(Pid::from_raw(self.pid as i32), signal);
+        if signal == Signal::SIGSTOP {
+            self.stop_other_threads();
+        }
+    }
+
+    /// The kernel wakes only one thread for a signal, usually the first. If that thread is in an
+    /// uninterruptible system call, the others run on, unless one of them gets its own SIGSTOP.
+    #[expect(unsafe_code, reason = "neither nix nor rustix wraps tgkill(2)")]
+    fn stop_other_threads(&self) {
+        if ProcessStat::read(self.pid).is_none_or(|now| now.state != 'D') {
+            return;
+        }
+
+        for thread in threads(self.pid).filter(|thread| matches!(thread.state, 'R' | 'S')) {
+            // SAFETY: the call takes no pointer, and fails if the thread has left the process.
+            unsafe { libc::syscall(libc::SYS_tgkill, self.pid, thread.pid, libc::SIGSTOP) };
         }
     }
 }
@@ -125,9 +145,12 @@ pub(crate) fn open(pid: u32) -> Option<Process> {
 
 /// Returns the state letter for a process's first live thread.
 fn state_of_live_thread(pid: u32) -> Option<char> {
-    let threads = open(pid)?.tasks().ok()?.flatten();
-    let mut states = threads.filter_map(|thread| Some(thread.stat().ok()?.state));
-    states.find(|state| !matches!(state, 'Z' | 'X'))
+    threads(pid).map(|thread| thread.state).find(|state| !matches!(state, 'Z' | 'X'))
+}
+
+fn threads(pid: u32) -> impl Iterator<Item = Stat> {
+    let tasks = open(pid).and_then(|process| process.tasks().ok());
+    tasks.into_iter().flatten().filter_map(|thread| thread.ok()?.stat().ok())
 }
 
 fn status(pid: u32) -> Option<Status> {

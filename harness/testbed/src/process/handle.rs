@@ -303,7 +303,7 @@ impl Process {
             self.wait_until("pause", TIMEOUT, |state| state.stopped || state.exit.is_some());
         tokio::select! {
             state = reported => self.ensure_alive(state?, "pause")?,
-            () = self.stopped_in_system_call() => {}
+            () = self.stop_in_system_call() => {}
         }
 
         let deadline = Instant::now() + TIMEOUT;
@@ -323,9 +323,15 @@ impl Process {
     }
 
     /// Waits for the one kind of stop that the kernel doesn't report to the reaper.
-    async fn stopped_in_system_call(&self) {
-        while !ProcessStat::read(self.pid()).is_some_and(|main| main.is_stopped_in_system_call()) {
+    async fn stop_in_system_call(&self) {
+        loop {
             tokio::time::sleep(Duration::from_millis(10)).await;
+            match ProcessStat::read(self.pid()) {
+                Some(main) if main.is_stopped_in_system_call() => return,
+                // The thread that got the signal may have entered the call just afterwards.
+                Some(main) if main.state == 'D' => main.signal(Signal::SIGSTOP),
+                _ => {}
+            }
         }
     }
 
