@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use splitbrain_node::NodeArgs;
 use splitbrain_runner::pool::sandbox;
+use splitbrain_targets::embedded;
 use splitbrain_testbed::file_layer::{self, DiskArgs};
 use splitbrain_testbed::host::{compose, kubernetes};
 
@@ -32,6 +33,8 @@ struct Disk {
 }
 
 fn main() -> ExitCode {
+    embedded::provide(include!(concat!(env!("OUT_DIR"), "/workloads.rs")));
+
     // The reaper and the launcher are this same program, and must start before any thread does.
     if let Some(code) = splitbrain_testbed::process::reaper::main() {
         return code;

@@ -1,5 +1,4 @@
-# A benchmark of the acknowledgement levels. `scripts/bench/ladder.sh` starts each cluster with
-# `splitbrain cluster up`, delays every link between nodes by 2 ms, and measures one client at the leader.
+# One cluster for each acknowledgement level, to start with `splitbrain cluster up` and compare their latencies.
 suite: ladder
 target:
   store: { nodes: 3, profile: raft }

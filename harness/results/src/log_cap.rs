@@ -17,7 +17,7 @@ use memchr::memmem;
 use parking_lot::RwLock;
 use rustix::fs::{FallocateFlags, fallocate};
 use serde::{Deserialize, Serialize};
-use splitbrain_judge::findings::template;
+use splitbrain_record::log_line::template;
 
 use super::nofollow::{self, Access};
 use super::{logs, secret};

@@ -133,7 +133,7 @@ pub fn not_a_suite(path: &Path) -> anyhow::Error {
 
 /// Returns a summary without runs. It stands in for the suite of a run that was copied elsewhere.
 pub fn empty(result: splitbrain_record::RunResult) -> SuiteRecord {
-    use splitbrain_record::{HostRecord, SCHEMA_VERSION};
+    use splitbrain_record::{ExitCode, HostRecord, SCHEMA_VERSION};
     SuiteRecord {
         schema_version: SCHEMA_VERSION,
         suite: "s".to_string(),
@@ -155,7 +155,7 @@ pub fn empty(result: splitbrain_record::RunResult) -> SuiteRecord {
         scenarios: Vec::new(),
         database: None,
         result,
-        exit_code: splitbrain_judge::ExitCode::from_result(result) as u8,
+        exit_code: ExitCode::from_result(result) as u8,
         exit_reason: String::new(),
     }
 }

@@ -4,8 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, units};
+use splitbrain_record::{Diagnostic, ExitCode, units};
 use splitbrain_results::archive::{self, LeftOut};
 use splitbrain_results::draft::Draft;
 use splitbrain_results::secret;

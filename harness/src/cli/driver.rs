@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 
-use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, ExitCode};
 use splitbrain_runner::probe::driver;
 
 use super::failure::{CommandResult, Failure};

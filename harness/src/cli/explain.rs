@@ -5,8 +5,7 @@
 //! that allow it.
 
 use clap::ValueEnum as _;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, ExitCode};
 use splitbrain_reports::text;
 use splitbrain_targets::loading::catalog;
 

@@ -4,8 +4,7 @@ use std::fmt::Display;
 
 use splitbrain_config::DocumentError;
 use splitbrain_config::usage::UsageError;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, ExitCode};
 use splitbrain_runner::pool::Aborted;
 
 use super::style;

@@ -7,8 +7,8 @@
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Cause, RunResult, SuiteRecord};
+use splitbrain_judge as judge;
+use splitbrain_record::{Cause, ExitCode, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_results::directory::SuiteDirectory;
 

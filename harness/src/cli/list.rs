@@ -1,8 +1,7 @@
 //! `splitbrain list`: prints the names that suites and reports use, each with a short description.
 
 use clap::ValueEnum as _;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, ExitCode};
 use splitbrain_reports::text;
 use splitbrain_runner::suite;
 use splitbrain_targets::embedded;

@@ -6,8 +6,7 @@ use anyhow::Context as _;
 use splitbrain_campaign::campaign::log::Kind;
 use splitbrain_campaign::campaign::merge::{self, Results};
 use splitbrain_campaign::explore::outcome;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{RunResult, page};
+use splitbrain_record::{ExitCode, RunResult, page};
 use splitbrain_reports::text;
 
 use super::arguments::results_path;

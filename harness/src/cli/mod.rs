@@ -48,7 +48,7 @@ mod validate;
 use std::sync::atomic::Ordering;
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::panics;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use splitbrain_campaign::standard::FAILOVER_ASSUMED;
 use splitbrain_history::seed::Seed;
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{self, Suite};

@@ -1,6 +1,6 @@
 //! Gives a command a pool for its clusters, and turns a signal into the command's exit code.
 
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_runner::pool::Pool;
 
 use super::failure::{CommandResult, Failure};

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::units;
+use splitbrain_record::{ExitCode, units};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::stored::{self, Retention};
 

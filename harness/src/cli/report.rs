@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, RunRecord, SuiteRecord, json, page};
+use splitbrain_record::{Diagnostic, ExitCode, RunRecord, SuiteRecord, json, page};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};

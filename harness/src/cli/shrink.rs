@@ -7,7 +7,7 @@ use splitbrain_campaign::campaign::log::Log;
 use splitbrain_campaign::replay::RecordedRun;
 use splitbrain_campaign::shrink::{Outcome, Progress, RecordedFailure};
 use splitbrain_config::units::Time;
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use splitbrain_history::seed::Seed;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{Purpose, units};
+use splitbrain_record::{ExitCode, Purpose, units};
 use splitbrain_reports::text;
 use splitbrain_runner::batch::machine;
 use splitbrain_runner::run::not_applicable;

@@ -13,9 +13,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use splitbrain_history::Micros;
-use splitbrain_judge::measure::Window;
-use splitbrain_judge::measure::starvation::Starvation;
-use splitbrain_record::{Event, EventRecord, json};
+use splitbrain_record::starvation::Starvation;
+use splitbrain_record::{Event, EventRecord, Window, json};
 use splitbrain_results::write_behind::WriteBehind;
 use tokio::sync::mpsc;
 

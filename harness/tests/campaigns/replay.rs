@@ -1,8 +1,7 @@
 //! Replays many short faults on a real cluster. The faults must keep their recorded order, and the
 //! reported offsets must match the events in both runs.
 //!
-//! The offsets depend on how busy the machine is, so only the replay benchmark asserts a bound on
-//! them.
+//! The offsets depend on how busy the machine is, so we assert no bound on them.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -2,9 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use crate::support::program;
+use crate::support::{process, program};
 
 const REGISTER: &str = "\
 [{:process 0, :type :invoke, :f :write, :value 1}
@@ -294,7 +293,7 @@ fn an_ambiguous_file_is_refused_until_an_option_resolves_it() {
     );
     assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "absent"]).0, 1);
     assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "unknown"]).0, 0);
-    let mut piped = Command::new("sh");
+    let mut piped = process::command("sh");
     piped.args(["-c", r#"cat nil.txt | "$0" check /dev/stdin --nil-read absent"#, program::PATH]);
     assert_eq!(piped.current_dir(directory.path()).output().unwrap().status.code(), Some(1));
 }

@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use serde_yaml::Value;
 
 use crate::support::github_action::{ACTION, action_steps, unpacked_artifact};
-use crate::support::program;
+use crate::support::{process, program};
 
 /// Returns the YAML example that contains `text`.
 fn example(text: &str) -> Value {
@@ -103,7 +103,7 @@ impl Runner {
         let home = self.directory.path();
         let archive = format!("file://{}/{RELEASE}/{}", home.display(), archive_name());
 
-        let mut shell = Command::new("bash");
+        let mut shell = process::command("bash");
         shell.args(options).args(["-c", script]).current_dir(home);
         shell.env("PATH", &self.path).env("HOME", home).env("SPLITBRAIN", archive);
         shell
@@ -349,14 +349,14 @@ fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let path = format!("{}:{}", programs.display(), runner.path);
     std::thread::scope(|scope| {
         for pod in 0..pods {
-            let mut command = Command::new(&argv[0]);
+            let mut command = process::command(&argv[0]);
             command.args(&argv[1..]).current_dir(runner.directory.path());
             command.env("PATH", &path).env("JOB_COMPLETION_INDEX", pod.to_string());
             scope.spawn(move || assert!(command.output().unwrap().status.success()));
         }
     });
     let merge = || {
-        let mut shell = Command::new("sh");
+        let mut shell = process::command("sh");
         shell.args(["-c", "splitbrain merge results/*/latest"]).env("PATH", &path);
         let output = shell.current_dir(runner.directory.path()).output().unwrap();
         (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())

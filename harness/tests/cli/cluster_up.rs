@@ -4,12 +4,12 @@
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, Output};
+use std::process::{Child, Output};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-use crate::support::program;
 use crate::support::terminal::{shows, terminal};
+use crate::support::{process, program};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -45,7 +45,7 @@ struct Session {
 impl Session {
     fn start(directory: &Path) -> Session {
         let (keyboard, program) = terminal();
-        let mut command = Command::new("setsid");
+        let mut command = process::command("setsid");
         command.args(["--ctty", "--wait", program::PATH, "cluster", "up"]);
         command.current_dir(directory).env("TERM", "xterm");
         command.stdin(program.try_clone().unwrap()).stdout(program.try_clone().unwrap());

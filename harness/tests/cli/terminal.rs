@@ -3,15 +3,15 @@
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Child;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use indoc::indoc;
 use vt100::{Color, Screen};
 
-use crate::support::program;
 use crate::support::terminal::{COLUMNS, ROWS, shows, terminal};
+use crate::support::{process, program};
 
 /// Starting three nodes takes a second, and much longer on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,7 +29,7 @@ struct Session {
 impl Session {
     fn start(directory: &Path, arguments: &str) -> Session {
         let (keyboard, program) = terminal();
-        let child = Command::new("setsid")
+        let child = process::command("setsid")
             .args(["--ctty", "--wait", program::PATH])
             .args(arguments.split(' '))
             .current_dir(directory)

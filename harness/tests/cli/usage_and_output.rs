@@ -12,8 +12,8 @@ use indoc::{formatdoc, indoc};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use splitbrain_results::compressed;
 
-use crate::support::program;
 use crate::support::root;
+use crate::support::{process, program};
 
 /// The smoke suite run that the tests share.
 struct Smoke {
@@ -95,7 +95,7 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
             mount --bind kv.yaml /dev/fuse && mount -o remount,bind,ro /dev/fuse || exit 99
         fi
         \"$0\" validate s.yaml && exec \"$0\" run s.yaml";
-    let mut command = Command::new("unshare");
+    let mut command = process::command("unshare");
     command.args(own_mounts).args(["sh", "-c", script, program::PATH]);
     let (code, stdout, stderr) = run_to_end(command.current_dir(directory.path()));
     assert_eq!(code, 4, "{stderr}");
@@ -568,7 +568,7 @@ fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
     "};
     fs::write(directory.path().join("many.yaml"), suite).unwrap();
     let script = format!("{limits} && exec \"$0\" run many.yaml --quiet");
-    let mut shell = Command::new("sh");
+    let mut shell = process::command("sh");
     shell.current_dir(directory.path()).args(["-c", &script, program::PATH]);
     let (code, stdout, stderr) = run_to_end(&mut shell);
     (code, stdout, stderr, directory)

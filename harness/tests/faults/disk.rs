@@ -13,8 +13,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use splitbrain_faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
 use splitbrain_record::{Link, NetworkFinding};
 use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::description::{FilePattern, FileRole};
 use splitbrain_targets::disk::DiskReport;
 use splitbrain_targets::{MemberChange, Members, RequestError};
@@ -28,7 +31,7 @@ use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
 
-use crate::support::program;
+use crate::support::{program, shipped};
 
 const NODE: NodeId = NodeId(1);
 
@@ -325,9 +328,19 @@ fn snapshots() -> FilePattern {
     FilePattern::try_from("snapshot".to_string()).unwrap()
 }
 
+/// Plans a fault for one node of the built-in store.
+fn plan_fault(fault: &str) -> PlannedRun {
+    let test = format!("{{ name: test, workload: set, duration: 5s, faults: [{fault}] }}");
+    let text = format!("suite: faults\ntarget: {{ store: {{ nodes: 1 }} }}\ntests: [{test}]");
+
+    let targets = shipped::kinds();
+    let suite = suite::parse("faults.yaml", &text, &targets).unwrap();
+    plan::expand(&suite, &targets, Seed(1), None).unwrap().remove(0)
+}
+
 /// Injects and heals a fault under write load. Returns its evidence and the acknowledged writes.
 async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u64>) {
-    let plan = super::plan_faults("nodes: 1", fault);
+    let plan = plan_fault(fault);
     let mut rng = plan.fault_plan().rng(plan.faults[0].id);
     let view = ClusterView::healthy(1);
     let mut resolved = plan.faults[0].fault.resolve(&view, &mut rng).unwrap();

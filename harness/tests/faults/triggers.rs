@@ -1,10 +1,8 @@
 //! Tests faults that are triggered by events, against `toy_store.py`.
 
-use std::process::Command;
-
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, PASS, UNDECIDED, USAGE};
-use crate::support::program;
 use crate::support::toy::Toy;
+use crate::support::{process, program};
 
 fn with_faults(faults: &str) -> Toy {
     let toy = Toy::new().flaw("data-directory").workload("set");
@@ -101,7 +99,7 @@ fn a_fault_of_the_first_start_keeps_its_record_if_the_disk_fills_up() {
         touch ended
         cat runs/*/only/events.jsonl
         exit $code"#;
-    let output = Command::new("unshare")
+    let output = process::command("unshare")
         .args(["--user", "--map-root-user", "--mount"])
         .args(["sh", "-c", script, program::PATH])
         .current_dir(directory.path())

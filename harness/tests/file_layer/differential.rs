@@ -8,7 +8,6 @@
 //! of sequences.
 
 use std::path::Path;
-use std::process::Command;
 use std::{env, fs};
 
 use proptest::prelude::*;
@@ -17,7 +16,7 @@ use proptest::test_runner::TestRunner;
 
 use super::operations::{FileOperation, Operation, Program, sequences};
 use super::script;
-use crate::support::program;
+use crate::support::{process, program};
 
 const ON_THE_LAYER: &str = "SPLITBRAIN_TEST_ON_THE_LAYER";
 
@@ -32,7 +31,7 @@ fn runner() -> TestRunner {
 
 /// Runs the calling test on the layer, with the privilege to remount it.
 fn run_on_the_layer(directory: &Path) {
-    let mut command = Command::new("unshare");
+    let mut command = process::command("unshare");
     command.args((!nix::unistd::geteuid().is_root()).then_some("--map-root-user"));
     command.args([program::PATH, "disk", "--data", "data", "--orders", "orders", "--"]);
     command

@@ -2,11 +2,10 @@
 //! cover the store's data.
 
 use std::fs;
-use std::process::Command;
 
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, UNDECIDED};
-use crate::support::program;
 use crate::support::toy::Toy;
+use crate::support::{process, program};
 
 /// Returns a store that never syncs, and so loses data in a power failure. Each start first runs
 /// the shell command `line`.
@@ -68,7 +67,7 @@ fn a_store_may_have_more_files_than_the_layer_has_descriptors() {
     let directory = tempfile::tempdir().unwrap();
     let script = "cd data; exec 3>held; seq 500 | xargs touch; echo kept >&3; cat * && rm *";
 
-    let mut command = Command::new("prlimit");
+    let mut command = process::command("prlimit");
     command.args(["--nofile=100", program::PATH, "disk", "--data", "data", "--orders", "orders"]);
     let output =
         command.args(["--", "sh", "-ec", script]).current_dir(&directory).output().unwrap();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use splitbrain_file_layer::recording::Replay;
 
-use crate::support::program;
+use crate::support::{process, program};
 
 const SETUP: &str =
     "mkdir sub; echo old >value; echo x >other; fallocate -l 9 log; sync value other log sub .
@@ -67,7 +67,7 @@ fn on_the_model(steps: &str) -> (String, Vec<String>) {
         .map(|loss| {
             let image = tempfile::tempdir().unwrap();
             disk.crash(loss).unwrap().save(&File::open(&recording).unwrap(), image.path()).unwrap();
-            output(Command::new("env"), SHOW, image.path())
+            output(process::command("env"), SHOW, image.path())
         });
     (live, images.collect())
 }
@@ -79,7 +79,7 @@ fn on_a_loop_device(file_system: &str, steps: &str) -> String {
          cp --sparse=always disk copy; umount mounted; mount -o loop copy mounted
          cd mounted; {SHOW}"
     );
-    let mut private = Command::new("unshare");
+    let mut private = process::command("unshare");
     private.arg("--mount");
     output(private, &script, tempfile::tempdir().unwrap().path())
 }

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use indoc::{formatdoc, indoc};
@@ -16,8 +16,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain_testbed::linux::ProcessTable;
 
-use crate::support::program;
 use crate::support::toy::Toy;
+use crate::support::{process, program};
 
 /// The timeout for every wait, generous enough for a very busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -226,7 +226,7 @@ fn an_external_node_is_resumed_if_the_harness_is_killed() {
         .run("faults: [{ pause: { node: n1, at: 100ms, for: 100s } }]")
         .write_to(&directory);
 
-    let mut node = Command::new("python3");
+    let mut node = process::command("python3");
     node.args(["toy_store.py", "n1", &address.to_string(), "127.0.0.1:0"]);
     let _node = KillOnDrop(node.current_dir(&directory).spawn().unwrap());
     let mut harness = KillOnDrop(start_suite(directory.path(), &suite));
@@ -418,7 +418,7 @@ fn a_full_disk_ends_the_run_as_environment_and_nothing_survives() {
         free=$(df --output=avail -k runs | tail -n 1)
         fallocate -l $((free - 10000))K runs/taken) &
         exec \"$0\" run busy.yaml --quiet";
-    let mut harness = Command::new("unshare")
+    let mut harness = process::command("unshare")
         .args(own_mounts)
         .args(["sh", "-c", script, program::PATH])
         .current_dir(directory.path())

@@ -9,6 +9,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, PASS};
+use crate::support::process;
 use crate::support::program::{self, assert_ends};
 use crate::support::toy::{COMMAND, Toy};
 
@@ -23,7 +24,7 @@ fn project(toy: Toy) -> TempDir {
 /// Returns the command that runs the suite in `directory`, behind the words in `wrapper`.
 fn run(directory: &TempDir, wrapper: &[&str]) -> Command {
     let words = [wrapper, &[program::PATH, "run", "suite.yaml"]].concat();
-    let mut command = Command::new(words[0]);
+    let mut command = process::command(words[0]);
     command.args(&words[1..]).current_dir(directory);
     command
 }

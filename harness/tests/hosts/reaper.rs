@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -15,7 +15,7 @@ use splitbrain_testbed::linux::{ProcessStat, ProcessTable};
 use splitbrain_testbed::process::{Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper};
 use tempfile::TempDir;
 
-use crate::support::program;
+use crate::support::{process, program};
 
 /// The timeout for every wait, generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -165,6 +165,50 @@ async fn a_shell_can_be_paused_while_it_starts_a_program() {
         process.resume().await.unwrap();
     }
     processes.shutdown().await.unwrap();
+}
+
+/// Starts a thread that counts in the file `count`. Then the main thread or a third one stays in
+/// vfork(2), because its child opens a FIFO that has no writer.
+const STUCK_IN_VFORK: &str = r#"
+import ctypes, os, sys, threading, time
+libc = ctypes.CDLL(None)
+
+def count():
+    while True:
+        with open("count", "a") as file:
+            file.write("x")
+        time.sleep(0.001)
+
+def spawn():
+    actions = ctypes.create_string_buffer(256)
+    libc.posix_spawn_file_actions_init(actions)
+    libc.posix_spawn_file_actions_addopen(actions, 9, b"fifo", os.O_RDONLY, 0)
+    libc.posix_spawn(None, b"/bin/true", actions, None, (ctypes.c_char_p * 2)(b"true"), None)
+
+os.mkfifo("fifo")
+threading.Thread(target=count).start()
+spawn() if sys.argv[1] == "main" else threading.Thread(target=spawn).start()
+"#;
+
+#[tokio::test]
+async fn all_threads_are_paused_while_one_starts_a_program() {
+    for thread in ["main", "other"] {
+        let dir = TempDir::new_in("/dev/shm").unwrap();
+        let processes = reaper();
+        let python = spec(dir.path(), "python3", &["-c", STUCK_IN_VFORK, thread]);
+        let process = processes.spawn(python).await.unwrap();
+        let count = || fs::read(dir.path().join("count")).unwrap_or_default().len();
+        until("the child exists", || count() > 0 && process.family().len() == 2);
+
+        process.pause().await.unwrap();
+        let paused = count();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        assert_eq!(count(), paused, "a thread ran on beside the {thread} thread's vfork");
+
+        process.resume().await.unwrap();
+        until("the count goes on", || count() > paused);
+        processes.shutdown().await.unwrap();
+    }
 }
 
 /// A node with daemons, like many databases have: one in its own session, one orphan that works in
@@ -351,7 +395,7 @@ fn working_in(dir: &Path) -> Vec<PathBuf> {
 fn a_harness_killed_while_it_starts_processes_leaves_nothing() {
     for delay in 0..12 {
         let dir = TempDir::new().unwrap();
-        let mut harness = Command::new(std::env::current_exe().unwrap())
+        let mut harness = process::command(std::env::current_exe().unwrap())
             .args(["hosts::reaper::harness_to_be_killed", "--exact", "--ignored", "--nocapture"])
             .env("SPLITBRAIN_TEST_DIR", dir.path())
             .stdout(Stdio::null())
@@ -371,7 +415,7 @@ fn a_harness_killed_while_it_starts_processes_leaves_nothing() {
 fn a_killed_harness_leaves_nothing() {
     for _ in 0..5 {
         let dir = TempDir::new().unwrap();
-        let mut harness = Command::new(std::env::current_exe().unwrap())
+        let mut harness = process::command(std::env::current_exe().unwrap())
             .args(["hosts::reaper::harness_to_be_killed", "--exact", "--ignored", "--nocapture"])
             .env("SPLITBRAIN_TEST_DIR", dir.path())
             .stdout(Stdio::null())

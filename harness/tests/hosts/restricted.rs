@@ -1,11 +1,11 @@
 //! Tests that a restricted machine still tests what it can, and names the remedy for the rest.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::support::exit_codes::{ENVIRONMENT, PASS, UNDECIDED};
-use crate::support::program;
 use crate::support::toy::{run_in_shell, store_after};
+use crate::support::{process, program};
 
 const IMITATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/programs/imitate.py");
 
@@ -35,7 +35,7 @@ fn an_old_kernel_does_not_hide_syncfs() {
 #[track_caller]
 fn ends_on(machine: &str, line: &str, code: i32, expected: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new("python3");
+    let mut command = process::command("python3");
     command.args([IMITATE, machine, program::PATH]).args(line.split(' ')).current_dir(&directory);
     program::assert_ends(&mut command, code, expected);
 }
@@ -79,7 +79,7 @@ fn the_advised_limit_on_open_files_is_enough() {
     let suite = format!("suite: s\ntarget: {{ store: {{ nodes: 5 }} }}\ntests: [{test}]");
     std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
     let ends_with_limit = |limit: &str, code| {
-        let mut shell = Command::new("sh");
+        let mut shell = process::command("sh");
         shell.args(["-c", r#"ulimit -n "$1" && exec "$0" run suite.yaml"#, program::PATH, limit]);
         program::assert_ends(shell.current_dir(&directory), code, &[])
     };
@@ -103,7 +103,7 @@ fn the_standard_suite_names_the_remedy_before_its_first_test() {
     let directory = tempfile::tempdir().unwrap();
     // The limit applies only within this user namespace.
     let script = r#"echo 0 >/proc/sys/user/max_mnt_namespaces && exec "$0" run store --standard"#;
-    let mut command = Command::new("unshare");
+    let mut command = process::command("unshare");
     command.args(["-r", "sh", "-c", script, program::PATH]).current_dir(&directory);
     let mut harness = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
 

@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use indoc::indoc;
 
-use crate::support::program;
+use crate::support::{process, program};
 
 const SUITE: &str = "suite: s\ntarget: store\n";
 const TARGET: &str = "run: kv {client}\ndriver: kv-driver\n";
@@ -15,7 +14,7 @@ const TARGET: &str = "run: kv {client}\ndriver: kv-driver\n";
 #[track_caller]
 fn assert_refused(directory: &Path, file: &str, expected: &str) {
     for command in ["validate", "run"] {
-        let mut shell = Command::new("sh");
+        let mut shell = process::command("sh");
         shell.args(["-c", "ulimit -v 1048576; exec \"$@\"", "sh", program::PATH, command, file]);
         program::assert_ends(shell.current_dir(directory), 2, &[expected]);
     }

@@ -57,7 +57,7 @@ tests:
       - kill: { node: n3, at: 14s, for: 1s }
 YAML
   expect 0 PASS run suite.yaml
-  "$here/../../../scripts/bench/fault-timing.py" runs/latest
+  "$here/fault-timing.py" runs/latest
 }
 
 # A health check commits an entry, so a member that is paused or cut off fails it.

@@ -1,6 +1,5 @@
-//! Tests the networks between the nodes: the proxies and the packet switch.
+//! Tests the networks between real nodes. The proxies' own tests are in `harness/testbed/tests/`.
 
 mod bypass;
 mod packet_switch;
 mod probes;
-mod proxies;

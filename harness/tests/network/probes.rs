@@ -6,7 +6,7 @@
 use std::process::Command;
 
 use crate::support::probes::write_to;
-use crate::support::program;
+use crate::support::{process, program};
 
 #[track_caller]
 fn succeeds(command: &mut Command) {
@@ -21,7 +21,7 @@ fn succeeds(command: &mut Command) {
 /// Returns a command that runs its arguments as root in new namespaces. All its processes end with
 /// it.
 fn in_namespaces() -> Command {
-    let mut command = Command::new("unshare");
+    let mut command = process::command("unshare");
     command.args(["--user", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]);
     command
 }
@@ -36,13 +36,13 @@ fn the_table_is_that_of_a_real_bridge() {
 #[test]
 fn the_switch_behaves_like_a_bridge() {
     needs!(Namespaces);
-    succeeds(Command::new("python3").args(["compare.py", "switch", program::PATH]));
+    succeeds(process::command("python3").args(["compare.py", "switch", program::PATH]));
 }
 
 #[test]
 #[ignore = "long"]
 fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
-    succeeds(Command::new("python3").args(["compare.py", "proxies", program::PATH]));
+    succeeds(process::command("python3").args(["compare.py", "proxies", program::PATH]));
 }
 
 #[test]
@@ -50,6 +50,6 @@ fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
 fn a_host_without_power_is_as_silent_as_on_a_bridge() {
     needs!(Namespaces);
     needs!(Fuse);
-    let mut compare = Command::new("python3");
+    let mut compare = process::command("python3");
     succeeds(compare.args(["compare.py", "switch", program::PATH]).env("POWER_FAILURE", "1"));
 }

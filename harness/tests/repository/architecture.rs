@@ -61,6 +61,18 @@ fn the_harness_shares_no_code_with_the_store_that_it_tests() {
 }
 
 #[test]
+fn running_does_not_depend_on_judging() {
+    let running =
+        ["disk", "file-layer", "tracer", "config", "results", "targets", "testbed", "faults"];
+    for member in running {
+        for name in dependencies(&format!("harness/{member}")) {
+            let judging = ["splitbrain-judge", "splitbrain-reports", "consistency-checker"];
+            assert!(!judging.contains(&name.as_str()), "{member} depends on {name}");
+        }
+    }
+}
+
+#[test]
 fn workloads_and_reports_are_pure() {
     for member in PURE {
         for name in dependencies(member) {

@@ -1,15 +1,15 @@
 //! Tests that a step of our own CI job always ends, and that the job names a step that misbehaves.
 
 use std::path::Path;
-use std::process::Command;
 
+use crate::support::process;
 use crate::support::program::assert_ends;
 
 /// Runs a job with this script, which must make one step fail. Returns the job's output.
 #[track_caller]
 fn fails(script: &str, expected: &[&str]) -> String {
     let job = format!(". .ci/steps.sh; {script}; step 1m next true; print_summary; exit $failed");
-    let mut bash = Command::new("bash");
+    let mut bash = process::command("bash");
     bash.args(["-c", &job]).current_dir(env!("CARGO_MANIFEST_DIR"));
 
     let output = assert_ends(&mut bash, 1, expected);

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::anyhow;
 use clap::error::ErrorKind;
@@ -16,10 +15,10 @@ use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_targets::installed::Package;
 use strum::IntoEnumIterator as _;
 
-use crate::support::program;
 use crate::support::root;
 use crate::support::shipped::files_in;
 use crate::support::terminal::shows;
+use crate::support::{process, program};
 
 /// Replaces each shell or workflow variable in a line with `1`.
 fn without_variables(line: &str) -> String {
@@ -310,7 +309,7 @@ fn execute(page: &str, compare: Comparison) -> usize {
 
         match language {
             "sh" => {
-                let mut shell = Command::new("sh");
+                let mut shell = process::command("sh");
                 shell.args(["-c", text]).current_dir(folder.path()).env("PATH", &path);
                 let output = shell
                     .env("COLUMNS", "100")

@@ -3,12 +3,13 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Command;
+use std::sync::mpsc;
+use std::time::Duration;
 use std::{fs, thread};
 
 use crate::support::exit_codes::{FAIL, PASS};
-use crate::support::program;
 use crate::support::root;
+use crate::support::{process, program};
 
 /// How a page's command starts, its expected exit code, and some text that it must print.
 type Claim = (&'static str, i32, &'static str);
@@ -56,7 +57,7 @@ fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
     let programs = Path::new(program::PATH).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
 
-    let mut shell = Command::new("sh");
+    let mut shell = process::command("sh");
     shell.args(["-c", &format!("splitbrain {arguments}")]).current_dir(directory).env("PATH", path);
     let output = shell.output().unwrap();
 
@@ -124,7 +125,8 @@ fn the_order_script_records_no_number_after_a_connection_reset() {
     let [answering, resetting] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let nodes = format!("{},{}", answering.local_addr().unwrap(), resetting.local_addr().unwrap());
 
-    let server = thread::spawn(move || {
+    let (done, served) = mpsc::channel();
+    thread::spawn(move || {
         let (mut connection, _) = answering.accept().unwrap();
         let mut request = Vec::new();
         while !request.ends_with(b"}") {
@@ -138,14 +140,15 @@ fn the_order_script_records_no_number_after_a_connection_reset() {
         // Closing a socket with unread data resets the connection.
         let (connection, _) = resetting.accept().unwrap();
         while connection.peek(&mut [0; 256]).unwrap() < request.len() {}
+        done.send(()).unwrap();
     });
 
     let scratch = tempfile::tempdir().unwrap();
     let script = root().join("workloads/examples/order-numbers/parallel_driver_order.sh");
-    let mut command = Command::new(script);
+    let mut command = process::command(script);
     command.env("SPLITBRAIN_NODES", nodes).env("SPLITBRAIN_SCRATCH", scratch.path());
     command.output().unwrap();
-    server.join().unwrap();
+    served.recv_timeout(Duration::from_secs(60)).expect("the script asks both nodes");
 
     let orders = fs::read_to_string(scratch.path().join("orders")).unwrap_or_default();
     assert!(orders.lines().count() <= 1, "{orders}");

@@ -1,17 +1,19 @@
 //! Tests the suites and targets that ship with the project.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use splitbrain_config::units::Time;
 use splitbrain_faults::schedule::End;
 use splitbrain_history::seed::Seed;
+use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{conformance, plan, scenarios, settings};
-use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::loading::{StoreMetadata, TargetSpec};
 
-use crate::support::program;
 use crate::support::shipped::{files_in, kinds, suite_files, suites};
+use crate::support::{program, root};
 
 #[test]
 fn every_fault_has_a_suite_that_lists_it() {
@@ -65,78 +67,61 @@ fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
     assert!(count >= 3, "only {count} suites");
 }
 
-#[test]
-fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
-    let program = program::PATH;
-    let output = Command::new(program).args(["node", "--describe"]).output().unwrap();
-    let described: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let profiles = described["profiles"].as_array().unwrap();
-    let word = |value: &serde_json::Value| value.as_str().unwrap().to_string();
-
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut suites = String::new();
-    let mut directories = vec![root.join("workloads/suites")];
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                directories.push(path);
-            } else {
-                suites.push_str(&fs::read_to_string(path).unwrap());
-            }
-        }
-    }
-    // A profile's values count as covered if some suite uses that profile.
-    let used = profiles.iter().filter(|profile| {
-        word(&profile["name"]) == "raft"
-            || suites.contains(&format!("profile: {}", word(&profile["name"])))
-    });
-    let used: Vec<&serde_json::Value> = used.map(|profile| &profile["settings"]).collect();
-
-    let mut missing = Vec::new();
-    for switch in described["switches"].as_array().unwrap() {
-        let (name, values) = (word(&switch["name"]), word(&switch["values"]));
-        for value in values.split(", ") {
-            let value = value.strip_prefix("or ").unwrap_or(value);
-            // `after <duration>` stands for any duration, and `a number such as 3` for any number.
-            let free =
-                ["a ", "nodes such", "n2", "keys "].iter().any(|word| value.starts_with(word));
-            let value = if free { "" } else { value.split(" <").next().unwrap() };
-            let set = suites.contains(&format!(" {name}: {value}"));
-            let by_profile = used
-                .iter()
-                .any(|settings| settings[&name].as_str().is_some_and(|set| set.starts_with(value)));
-            if !(set || (by_profile && !free)) {
-                missing.push(format!("{name}={}", if free { "..." } else { value }));
-            }
-        }
-    }
-    assert!(missing.is_empty(), "no run of a shipped suite has {missing:?}");
+/// Returns the planned runs of one of the built-in store's suites.
+fn plans(path: &Path, kinds: &KnownTargets) -> Vec<PlannedRun> {
+    let text = fs::read_to_string(path).unwrap();
+    let suite = splitbrain_runner::suite::parse(&path.display().to_string(), &text, kinds).unwrap();
+    plan::expand(&suite, kinds, Seed(1), None).unwrap()
 }
 
-/// A seeded bug is only useful if some run or test is shown to catch it.
 #[test]
-fn every_seeded_bug_is_caught_where_the_docs_say() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("node/README.md")).unwrap();
-    let read = |name: &str| fs::read_to_string(suites().join(name)).unwrap();
-    let (bugs, disk) = (read("seeded-bugs.yaml"), read("disk.yaml"));
-    let (_, table) = page.split_once("## The bugs, and what finds each").unwrap();
-    let rows: Vec<&str> = table.lines().filter(|line| line.starts_with("| `")).collect();
-    assert!(rows.len() >= 15, "only {} bugs", rows.len());
+fn some_shipped_test_plans_each_value_of_each_switch() {
+    let described = program::command().args(["node", "--describe"]).output().unwrap();
+    let store: StoreMetadata = serde_json::from_slice(&described.stdout).unwrap();
+
+    let kinds = kinds();
+    let mut planned = BTreeSet::new();
+    for run in files_in(&suites()).iter().flat_map(|path| plans(path, &kinds)) {
+        let name = run.target.settings.get("profile");
+        let profile = store.profiles.iter().find(|profile| Some(&profile.name) == name);
+        let mut switches = profile.map(|profile| profile.settings.clone()).unwrap_or_default();
+        switches.extend(run.target.set);
+        planned.extend(switches);
+    }
+
+    let mut missing = Vec::new();
+    for switch in &store.switches {
+        for value in switch.values.split(", ") {
+            let value = value.strip_prefix("or ").unwrap_or(value);
+            // `after <duration>` stands for any duration, and `a number such as 3` for any number.
+            let is_free =
+                ["a ", "nodes such", "n2", "keys "].iter().any(|word| value.starts_with(word));
+            let start = if is_free { "" } else { value.split(" <").next().unwrap() };
+            if !planned.iter().any(|(name, set)| *name == switch.name && set.starts_with(start)) {
+                missing.push(format!("{}={value}", switch.name));
+            }
+        }
+    }
+    assert!(missing.is_empty(), "no test of a shipped suite has {missing:?}");
+}
+
+/// The nightly part `safeguards` runs these canaries.
+#[test]
+fn a_seeded_bug_has_a_canary_in_the_suite_that_the_docs_name() {
+    let page = fs::read_to_string(root().join("node/README.md")).unwrap();
+    let (_, table) = page.split_once("### The bugs, and what finds each").unwrap();
+    let rows = table.lines().filter(|line| line.starts_with("| `") && line.contains("suite"));
+    let rows: Vec<&str> = rows.collect();
+    assert!(rows.len() >= 10, "only {} bugs", rows.len());
+
+    let kinds = kinds();
     for row in rows {
-        let name = row.split('`').nth(1).unwrap();
-        let caught = row.rsplit('|').nth(1).unwrap();
-        let others = ["schedules", "written out", "log", "model"];
-        let seeded = format!("bug: {name}");
-        let shown = if caught.contains("suite `disk`") {
-            disk.contains(&seeded)
-        } else if caught.contains("suite") {
-            bugs.contains(&format!("- name: {name}\n")) && bugs.contains(&seeded)
-        } else {
-            others.iter().any(|how| caught.contains(how))
+        let bug = row.split('`').nth(1).unwrap();
+        let file = if row.contains("suite `disk`") { "disk.yaml" } else { "seeded-bugs.yaml" };
+        let is_canary = |run: &PlannedRun| {
+            run.control.is_some() && run.target.settings.get("bug").is_some_and(|set| set == bug)
         };
-        assert!(shown, "{name}: no run and no test is what the page says: {caught}");
+        assert!(plans(&suites().join(file), &kinds).iter().any(is_canary), "{file} lacks {bug}");
     }
 }
 

@@ -2,11 +2,10 @@
 //! tests for the renderers; here we check that the program's output passes through them.
 
 use std::fs;
-use std::process::Command;
 
 use crate::support::exit_codes::{FAIL, USAGE};
-use crate::support::program;
 use crate::support::scripts::{BARE_TARGET, Project};
+use crate::support::{process, program};
 
 const OUTPUT: &str = "![x](x.png) ` <h1> ##[error]forged";
 
@@ -45,7 +44,7 @@ fn a_commands_output_and_a_path_stay_text_everywhere() {
     fs::write(project.path(&run).join("events.jsonl"), "").unwrap();
     let (code, _, errors) = program::run(&project.path(""), &["check", &run]);
     let (_, advice) = errors.split_once("splitbrain check ").expect(&errors);
-    let pasted = Command::new("sh")
+    let pasted = process::command("sh")
         .args(["-c", &format!("test -e {advice}")])
         .current_dir(project.path(""))
         .status();

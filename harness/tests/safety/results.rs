@@ -8,6 +8,7 @@ use indoc::indoc;
 use tempfile::TempDir;
 
 use crate::support::exit_codes::{FAIL, PASS};
+use crate::support::process;
 use crate::support::program::{self, assert_ends, ends};
 use crate::support::toy::{COMMAND, Toy};
 
@@ -21,14 +22,14 @@ fn project(toy: Toy) -> TempDir {
 /// Returns a shell that runs `script`, with the program as `$0`, on a disk of 200 MB at `runs`.
 fn on_a_small_disk(directory: &TempDir, script: &str) -> Command {
     let script = format!("mkdir runs && mount -t tmpfs -o size=200m,mode=755 tmpfs runs\n{script}");
-    let mut shell = Command::new("unshare");
+    let mut shell = process::command("unshare");
     shell.args(["--map-root-user", "--mount", "sh", "-c", &script, program::PATH]);
     shell.current_dir(directory);
     shell
 }
 
 fn shell(directory: &Path, script: &str) {
-    assert_ends(Command::new("sh").args(["-ec", script]).current_dir(directory), 0, &[]);
+    assert_ends(process::command("sh").args(["-ec", script]).current_dir(directory), 0, &[]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::fs;
 
 use clap::Args as _;
 use serde_json::Value as Json;
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_targets::client::protocol;
 
 use super::{file, is_updating, shape};

@@ -5,13 +5,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use super::file;
 use crate::support::exit_codes::{FAIL, PASS, UNDECIDED};
+use crate::support::process;
 use crate::support::program::{self, ends};
 
 const USAGE: i32 = 2;
@@ -24,7 +24,7 @@ const EARLY: [&str; 3] = ["d45eacf", "2db3b3c6", "7c95cac4"];
 
 fn unpack(commit: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
+    let mut tar = process::command("tar");
     tar.args(["--no-same-owner", "--no-overwrite-dir", "-xzf"])
         .arg(file(&format!("results/{commit}.tar.gz")));
     assert!(tar.current_dir(&directory).status().unwrap().success());

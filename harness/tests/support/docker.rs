@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use crate::support::{installed, program, root};
+use crate::support::{installed, process, program, root};
 
 /// A running engine with the image `etcd-example`, and a working directory with the example's files.
 pub(crate) struct Engine {
@@ -30,7 +30,7 @@ impl Engine {
             programs=$(which etcd bash sleep ip)
             tar -ch $programs $(ldd $programs | grep -o '[[:space:]]/[^ ]*' | sort -u) 2>/dev/null |
             docker import --change "ENV PATH=$PATH" - etcd-example && exec cat"#;
-        let mut script = Command::new(root().join("scripts/dev/engine.sh"));
+        let mut script = process::command(root().join("scripts/dev/engine.sh"));
         script.arg("run").arg(packages).arg(directory.path()).args(["sh", "-c", import]).arg(etcd);
         let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut image = String::new();
@@ -47,7 +47,7 @@ impl Engine {
     /// Returns a shell command that runs as `nobody`, and can reach the engine and its published ports.
     pub(crate) fn command(&self, line: &str) -> Command {
         let user = nix::unistd::User::from_name("nobody").unwrap().unwrap();
-        let mut command = Command::new("nsenter");
+        let mut command = process::command("nsenter");
         command.args(["--target", &self.inside, "--net"]);
         command.args([format!("--setuid={}", user.uid), format!("--setgid={}", user.gid)]);
         command

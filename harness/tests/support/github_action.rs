@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use serde_yaml::Value;
 
-use crate::support::program;
+use crate::support::{process, program};
 
 pub(crate) const ACTION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/.github/actions/splitbrain");
 
@@ -24,7 +23,7 @@ pub(crate) fn unpacked_artifact(workspace: &Path) -> tempfile::TempDir {
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
 
     for step in action_steps().iter().filter(|step| step["if"] == "failure() || cancelled()") {
-        let mut command = Command::new("bash");
+        let mut command = process::command("bash");
         command.current_dir(workspace).env("PATH", &path);
         command.env("GITHUB_ACTION_PATH", ACTION).env("RUNNER_TEMP", temporary.path());
         match step["with"]["path"].as_str() {

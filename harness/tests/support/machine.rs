@@ -5,7 +5,8 @@
 //! requirements that may be missing. Any other missing requirement then fails the test.
 
 use std::io::Write as _;
-use std::process::Command;
+
+use crate::support::process;
 
 const HAS_ETCD: &str = r#"{ command -v etcd || [ -d /usr/local/share/splitbrain/stores/etcd ] ||
     [ -d "${XDG_DATA_HOME:-$HOME/.local/share}/splitbrain/stores/etcd" ]; }"#;
@@ -78,7 +79,7 @@ impl Requirement {
     /// Probes the machine. If the requirement is not met, reports that we are skipping the test.
     pub(crate) fn is_met(self) -> bool {
         let (what, commands) = self.probe();
-        let probe = Command::new("sh").args(["-c", &commands.join(" && ")]).output();
+        let probe = process::command("sh").args(["-c", &commands.join(" && ")]).output();
         if probe.is_ok_and(|probe| probe.status.success()) {
             return true;
         }

@@ -9,6 +9,7 @@ pub(crate) mod flawed;
 pub(crate) mod github_action;
 pub(crate) mod installed;
 pub(crate) mod probes;
+pub(crate) mod process;
 pub(crate) mod program;
 pub(crate) mod schema;
 pub(crate) mod scripts;

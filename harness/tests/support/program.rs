@@ -5,12 +5,14 @@ use std::process::Command;
 
 use assert_cmd::assert::OutputAssertExt as _;
 
+use crate::support::process;
+
 /// The path of the program under test.
 pub(crate) const PATH: &str = env!("CARGO_BIN_EXE_splitbrain");
 
 /// Returns a command for a test that needs its own environment, or signals the running program.
 pub(crate) fn command() -> Command {
-    Command::new(PATH)
+    process::command(PATH)
 }
 
 /// Runs the program in `directory`, and returns its exit code, stdout and stderr.

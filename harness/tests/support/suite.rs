@@ -2,10 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::support::exit_codes::USAGE;
-use crate::support::program;
+use crate::support::{process, program};
 
 /// Runs `suite` as [`program::ends`] does, and asserts that `check` recomputes the same result.
 #[track_caller]
@@ -45,6 +44,6 @@ fn record(run: &Path, code: i32) {
     let mut names = (1..).map(|number| format!("{directory}/{test}-{number}.{code}"));
     let copy = names.find(|name| !fs::exists(name).unwrap()).unwrap();
     if run.is_dir() {
-        assert!(Command::new("cp").arg("-r").arg(run).arg(copy).status().unwrap().success());
+        assert!(process::command("cp").arg("-r").arg(run).arg(copy).status().unwrap().success());
     }
 }

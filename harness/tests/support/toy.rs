@@ -6,8 +6,8 @@ use std::process::Command;
 use indoc::formatdoc;
 
 use crate::support::exit_codes::FAIL;
-use crate::support::program;
 use crate::support::suite::{assert_failed_for, ends};
+use crate::support::{process, program};
 
 /// The toy store's operations, as a target description.
 const HTTP: &str = r#"
@@ -184,7 +184,7 @@ pub(crate) fn crashable_toy() -> Toy {
 /// Runs a store's suite from a shell script, in which `$0` is Splitbrain.
 pub(crate) fn run_in_shell(toy: Toy, directory: &tempfile::TempDir, script: &str) -> Command {
     fs::write(directory.path().join("suite.yaml"), toy.write_to(directory)).unwrap();
-    let mut command = Command::new("sh");
+    let mut command = process::command("sh");
     command.args(["-c", script, program::PATH]).current_dir(directory);
     command
 }

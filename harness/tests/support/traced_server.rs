@@ -3,11 +3,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::support::program;
+use crate::support::{process, program};
 
 /// A directory with the compiled `server`, and `suite.yaml`.
 pub(crate) struct Server(TempDir);
@@ -19,7 +18,7 @@ impl Server {
         let source =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/tests/programs").join(source);
 
-        let mut compiler = Command::new("cc");
+        let mut compiler = process::command("cc");
         compiler.arg(source).args(["-pthread", "-oserver"]).args(options).current_dir(&directory);
         assert!(compiler.status().unwrap().success());
         Server(directory)

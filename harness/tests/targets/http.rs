@@ -5,14 +5,14 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use indoc::formatdoc;
 use tempfile::TempDir;
 
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, PASS, USAGE};
-use crate::support::program;
 use crate::support::suite::ends;
+use crate::support::{process, program};
 
 const REQUESTS: &str = r#"
   http:
@@ -189,7 +189,8 @@ fn create_certificate(directory: &Path, key: &str) {
         "openssl req -x509 -newkey {key} -nodes -subj /CN=store -keyout key.pem -out trusted.pem \
          && cat key.pem trusted.pem >server.pem"
     );
-    let created = Command::new("sh").args(["-c", &script]).current_dir(directory).output().unwrap();
+    let created =
+        process::command("sh").args(["-c", &script]).current_dir(directory).output().unwrap();
     assert!(created.status.success(), "{created:?}");
 }
 
@@ -214,7 +215,7 @@ impl ExternalStore {
     fn start(directory: &Path) -> ExternalStore {
         create_certificate(directory, "rsa:2048");
 
-        let mut command = Command::new("python3");
+        let mut command = process::command("python3");
         command.args(["http_store.py", "127.0.0.1:0", "tls"]).current_dir(directory);
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
         let port = BufReader::new(process.stdout.as_mut().unwrap()).lines().next();

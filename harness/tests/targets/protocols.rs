@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 
 use http_body_util::BodyExt as _;
@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, PASS, USAGE};
-use crate::support::program;
 use crate::support::suite::{assert_failed_for, ends};
+use crate::support::{process, program};
 
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/programs/resp_store.py");
 
@@ -99,7 +99,7 @@ fn an_external_node_may_have_a_name_or_an_ipv6_address() {
         [("127.0.0.1", "localhost")].into_iter().chain(has_ipv6.then_some(("[::1]", "[::1]")));
 
     for (listens, host) in hosts {
-        let mut store = Command::new("timeout");
+        let mut store = process::command("timeout");
         store.args(["120", "python3", STORE, &format!("{listens}:0")]).stdout(Stdio::piped());
         let mut store = store.spawn().unwrap();
         let port = BufReader::new(store.stdout.take().unwrap()).lines().next().unwrap().unwrap();

@@ -4,16 +4,15 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
 
 use indoc::{formatdoc, indoc};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::support::exit_codes::{FAIL, PASS};
-use crate::support::program;
 use crate::support::root;
 use crate::support::toy::{COMMAND, Toy};
+use crate::support::{process, program};
 
 fn splitbrain(directory: &Path, args: &[&str]) -> (i32, String) {
     let (code, stdout, stderr) = program::run(directory, args);
@@ -62,7 +61,7 @@ esac
         );
         fs::write(directory.path().join("cluster.sh"), script).unwrap();
         for node in ["n1", "n2", "n3"] {
-            let mut command = Command::new("sh");
+            let mut command = process::command("sh");
             let command = command.current_dir(&directory).args(["cluster.sh", "start", node]);
             assert!(command.status().unwrap().success());
         }
@@ -542,7 +541,7 @@ fn faults_on_a_node_and_on_its_sidecar_follow_each_other() {
 fn without_namespaces(directory: &Path) -> (i32, String) {
     let script = "echo 0 >/proc/sys/user/max_net_namespaces && \"$0\" validate suite.yaml && \
                   exec \"$0\" run suite.yaml";
-    let mut command = Command::new("unshare");
+    let mut command = process::command("unshare");
     command.args(["--user", "--map-root-user", "sh", "-c", script, program::PATH]);
     let output = command.current_dir(directory).output().unwrap();
     let text = [output.stdout, output.stderr].concat();

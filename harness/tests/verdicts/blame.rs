@@ -2,12 +2,11 @@
 //! target description.
 
 use std::fs;
-use std::process::Command;
 
 use crate::support::exit_codes::{ENVIRONMENT, FAIL, PASS, USAGE};
-use crate::support::program;
 use crate::support::suite::ends;
 use crate::support::toy::Toy;
+use crate::support::{process, program};
 
 /// Returns a store that is almost always partway through several responses.
 fn streaming(fault: &str, victim: &str) -> Toy {
@@ -82,7 +81,7 @@ fn an_exit_on_a_full_results_disk_is_not_a_crash() {
 
         let script = r#"mkdir runs && mount -t tmpfs -o size=200m,nr_inodes=100 results runs &&
             "$0" run suite.yaml; code=$?; cp runs/latest/only/events.jsonl .; exit $code"#;
-        let mut command = Command::new("unshare");
+        let mut command = process::command("unshare");
         command.args(["--map-root-user", "--mount", "sh", "-c", script, program::PATH]);
         let output = command.current_dir(&directory).output().unwrap();
 

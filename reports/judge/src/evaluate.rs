@@ -8,7 +8,7 @@ use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{
     Cause, Check, CheckName, Event, EventRecord, Opinion, Outcome, RunRecord, RunResult, Settling,
-    Symptom,
+    Symptom, Window,
 };
 use thiserror::Error;
 
@@ -208,7 +208,7 @@ fn record_measurements(run: Facts<'_>) -> RunRecord {
         }
     }
 
-    let whole_run = measure::Window { from: Micros(0), to: measure::END };
+    let whole_run = Window { from: Micros(0), to: measure::END };
     let starved = run.starvation().within(if load.length().0 > 0 { load } else { whole_run });
 
     RunRecord {

@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use consistency_checker::listings::has_cut_lists;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{Header, History, Kind, Micros, Operations};
+use splitbrain_record::starvation::Starvation;
 use splitbrain_record::{
     Activity, Assertion, Backup, Cause, Check, CommandKind, Convergence, Event, EventRecord,
     Excuse, Execution, ExitCause, FaultClass, FaultRecord, Finding, LiveCheckRecord, Outcome,
     Phase, ProcessChange, Proof, RegionsRecord, RunRecord, RunSetup, Settling, UserCheckRecord,
-    WorkerExit,
+    Window, WorkerExit,
 };
 
 use crate::checks::network::Network;
@@ -22,8 +23,7 @@ use crate::findings::context::Context;
 use crate::findings::crashes::{self, Crash, Sign};
 use crate::measure::doubt::Doubt;
 use crate::measure::groups::Groups;
-use crate::measure::starvation::Starvation;
-use crate::measure::{END, Window, convergence};
+use crate::measure::{END, convergence};
 
 /// The recorded facts about one run. Optional fields are `None` if the run didn't get that far.
 pub(crate) struct Facts<'a> {

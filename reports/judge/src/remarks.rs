@@ -9,15 +9,16 @@ use std::collections::BTreeSet;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
+use splitbrain_record::log_line::{disk_error_in, template};
 use splitbrain_record::{
-    CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, Provocation, WorkerExit, units,
+    CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, Provocation, Window, WorkerExit,
+    units,
 };
 use splitbrain_record::{FaultEnding, Finding};
 
 use crate::facts::Facts;
 use crate::findings::crashes::{Crash, Sign};
-use crate::findings::{disk_error_in, template};
-use crate::measure::{Window, leaders, repeated_write};
+use crate::measure::{leaders, repeated_write};
 use crate::wording;
 
 /// Returns the remarks on a run. Each is a sentence without a final period.

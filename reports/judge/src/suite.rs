@@ -17,11 +17,10 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_record::{
-    AssertionCoverage, Expect, Goal, Rerun, RunId, RunOutcome, RunRecord, RunResult, SuitePlan,
-    SuiteRecord, units,
+    AssertionCoverage, ExitCode, Expect, Goal, Rerun, RunId, RunOutcome, RunRecord, RunResult,
+    SuitePlan, SuiteRecord, units,
 };
 
-use crate::exit_code::ExitCode;
 use crate::proof::{self, Answer, Outcome};
 use crate::{verification, wording};
 

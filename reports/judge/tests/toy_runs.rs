@@ -10,8 +10,8 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use splitbrain_history::jsonl;
-use splitbrain_judge::{ExitCode, evaluate};
-use splitbrain_record::{EVENTS_VERSION, RunRecord, json};
+use splitbrain_judge::evaluate;
+use splitbrain_record::{EVENTS_VERSION, ExitCode, RunRecord, json};
 
 #[test]
 fn every_recorded_run_gets_the_exit_code_that_its_cluster_test_asserts() {

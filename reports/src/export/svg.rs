@@ -12,11 +12,10 @@ use plotters::coord::Shift;
 use plotters::prelude::*;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::Outcome;
-use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::cluster::NodeState;
 use splitbrain_judge::measure::timeline::Timeline;
 use splitbrain_judge::violation::Violation;
-use splitbrain_record::{ExecutionEnd, RunRecord, units};
+use splitbrain_record::{ExecutionEnd, RunRecord, Window, units};
 
 use crate::text::failure::milestones;
 use crate::text::layout::{theme, words};

@@ -15,11 +15,11 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, jsonl};
 use splitbrain_judge::measure::coverage::Coverage;
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use splitbrain_judge::measure::{self, MeasureInput, Window, availability, latency, operations};
+use splitbrain_judge::measure::{self, MeasureInput, availability, latency, operations};
 use splitbrain_record::{
     self as record, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Excuse,
     Expect, FaultName, FaultRecord, Finding, HostRecord, Opinion, Proof, Purpose, Recheck,
-    RegionsRecord, Role, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
+    RegionsRecord, Role, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord, Window,
 };
 
 pub(crate) use splitbrain_record::testing::*;

@@ -13,4 +13,5 @@ tests:
     faults:
       - kill: { node: commands, at: 1s, for: 300ms }
       - pause: { node: commands, at: 2s, for: 300ms }
-      - partition: { isolate: commands, at: 3s, for: 300ms }
+      # A partition only counts if it meets a packet, and a busy disk can hold a command up for 300 ms.
+      - partition: { isolate: commands, at: 3s, for: 1s }

@@ -6,8 +6,8 @@
 
 use std::cmp::Ordering;
 
-use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Cause, RunRecord, RunResult, SuiteRecord};
+use splitbrain_judge as judge;
+use splitbrain_record::{Cause, ExitCode, RunRecord, RunResult, SuiteRecord};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::VERSION;
 

@@ -20,9 +20,8 @@ use std::time::Duration;
 
 use anyhow::bail;
 use splitbrain_config::usage::usage;
-use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{Candidate, Diagnostic, FaultId, RunRole, Symptom, page};
+use splitbrain_record::{Candidate, Diagnostic, ExitCode, FaultId, RunRole, Symptom, page};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 use splitbrain_results::directory::{self, RunDirectory};
 use splitbrain_runner::suite;

@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
-use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_judge as judge;
 use splitbrain_record::{
-    Cause, Event, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario,
+    Cause, Event, ExitCode, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario,
     SuitePlan, SuiteRecord, TargetRecord,
 };
 

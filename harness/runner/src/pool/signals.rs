@@ -11,7 +11,7 @@ use std::sync::Arc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_testbed::linux::{ProcessTable, dispositions};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;

@@ -25,8 +25,8 @@ use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_import::{Format, ModelName, ParsedFile, ParsedHistory, ReadOptions, Remark};
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use splitbrain_judge::{ExitCode, recheck, wording};
-use splitbrain_record::{Diagnostic, Opinion};
+use splitbrain_judge::{recheck, wording};
+use splitbrain_record::{Diagnostic, ExitCode, Opinion};
 use splitbrain_reports::text::{self, HistoryReport, ModelReport};
 use splitbrain_results::directory::SuiteDirectory;
 

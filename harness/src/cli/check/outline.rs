@@ -8,9 +8,8 @@
 use std::path::Path;
 
 use splitbrain_history::verdict::Verdict;
-use splitbrain_judge::ExitCode;
-use splitbrain_record::RunResult;
 use splitbrain_record::migrate::OutlineRun;
+use splitbrain_record::{ExitCode, RunResult};
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::summary;
 

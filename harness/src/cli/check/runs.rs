@@ -5,8 +5,8 @@ use std::path::Path;
 
 use splitbrain_campaign::results::check::{self, Checked, compare_across_releases, in_place_of};
 use splitbrain_campaign::results::{Effort, rejudge};
-use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, page};
+use splitbrain_judge as judge;
+use splitbrain_record::{Diagnostic, ExitCode, RunRecord, RunResult, SuiteRecord, page};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::{plan, summary};

@@ -4,8 +4,7 @@ use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
 use splitbrain_import::{self as import, Format, ParsedFile, ParsedHistory, ReadOptions};
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, migrate};
+use splitbrain_record::{Diagnostic, ExitCode, migrate};
 use splitbrain_results::compressed;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_targets::embedded;

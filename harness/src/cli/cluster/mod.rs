@@ -10,7 +10,7 @@ pub(super) mod up;
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_judge::ExitCode;
+use splitbrain_record::ExitCode;
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::batch::selection;
 use splitbrain_runner::suite::Suite;

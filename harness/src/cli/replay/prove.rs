@@ -8,9 +8,8 @@ use splitbrain_campaign::replay::{
     CurrentSuite, Proof, RecordedRun, ReplayPlan, build_with, is_same_target,
 };
 use splitbrain_campaign::suite;
-use splitbrain_judge::ExitCode;
 use splitbrain_judge::proof::Evidence;
-use splitbrain_record::{Diagnostic, RunId, RunResult};
+use splitbrain_record::{Diagnostic, ExitCode, RunId, RunResult};
 use splitbrain_reports::text::{self, ProofReport};
 use splitbrain_results::directory;
 use splitbrain_runner::batch::{Batch, Targets};

@@ -14,8 +14,8 @@ use std::time::Instant;
 
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
-use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, RunResult, Waiver, units};
+use splitbrain_judge as judge;
+use splitbrain_record::{Diagnostic, ExitCode, RunResult, Waiver, units};
 use splitbrain_reports::text;
 use splitbrain_results::sparse::on_disk;
 use splitbrain_runner::batch::selection::Part;

@@ -33,7 +33,7 @@ mod services;
 pub(crate) mod spec;
 pub mod standalone;
 
-pub use self::catalog::{BUILTIN, Bug, Profile, StoreMetadata, Switch};
+pub use self::catalog::{BUILTIN, Bug, Profile, StoreMetadata, Switch, embedded_targets};
 pub use self::placeholders::ports_in;
 pub use self::problems::NameChecker;
 pub use self::spec::{DEFAULT_NODES, SPARES, TargetSpec};

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_judge::findings::{MEMORY_ERRORS, is_memory_error, template};
 use splitbrain_record::Event;
+use splitbrain_record::log_line::{MEMORY_ERRORS, is_memory_error, template};
 use splitbrain_results::{log_cap, logs, secret};
 use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use splitbrain_history::operation::NodeId;
-use splitbrain_judge::findings::disk_error_in;
 use splitbrain_record::Event;
+use splitbrain_record::log_line::disk_error_in;
 use splitbrain_results::logs;
 use splitbrain_targets::{Membership, Position};
 

@@ -4,7 +4,7 @@
 //! These are guesses from the wording, so they never decide whether a process crashed. They title and
 //! group crashes, and a known bug's `message` can refer to them.
 
-use splitbrain_judge::findings::is_memory_error;
+use splitbrain_record::log_line::is_memory_error;
 
 /// Substrings that mark a line as an error message.
 const ERROR_MARKERS: [&str; 11] = [

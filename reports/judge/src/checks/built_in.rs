@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
     Cause, Check, CheckName, Convergence, Event, FaultEnding, Finding, Metric, Outcome, Phase,
-    Proof, Settling, units,
+    Proof, Settling, Window, units,
 };
 
 use super::time_limits::{missed, missed_despite_extension};
 use crate::facts::Facts;
 use crate::findings::crashes::Crash;
+use crate::measure::END;
 use crate::measure::serving::time_of;
-use crate::measure::{END, Window};
 use crate::wording;
 
 /// Returns the built-in gates. The first broken gate is reported as the reason for the result, so

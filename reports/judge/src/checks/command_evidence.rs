@@ -8,12 +8,12 @@
 use splitbrain_history::Micros;
 use splitbrain_record::{
     ActivityUnit, AssertionState, Cause, Check, CheckName, CommandKind, Execution, ExecutionEnd,
-    FaultRecord, Outcome, units,
+    FaultRecord, Outcome, Window, units,
 };
 
 use super::evidence::{AROUND_EACH_FAULT, PER_KIND_MIN, window_around};
 use crate::facts::Facts;
-use crate::measure::{END, Window};
+use crate::measure::END;
 use crate::wording;
 
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {

@@ -14,14 +14,14 @@ use splitbrain_history::operation::{self, NodeId, OpKind, Reason};
 use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{
     Backup, Cause, Check, CheckName, Event, EventRecord, FaultRecord, Outcome, RegionsRecord, Role,
-    StepId, units,
+    StepId, Window, units,
 };
 
 use super::schedule;
 use crate::facts::Facts;
 use crate::measure::coverage::{self, Coverage};
 use crate::measure::groups::Groups;
-use crate::measure::{self, END, Window};
+use crate::measure::{self, END};
 
 /// How many operations of each kind must succeed. With fewer, they could all come from one client's
 /// startup.

@@ -10,13 +10,14 @@
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_record::{
-    Bound, Cause, Check, CheckName, Convergence, Event, Gate, Interval, Metric, Outcome, units,
+    Bound, Cause, Check, CheckName, Convergence, Event, Gate, Interval, Metric, Outcome, Window,
+    units,
 };
 
 use super::reading::{Limit, Reading, percent};
 use crate::facts::Facts;
 use crate::measure::cluster::ClusterHistory;
-use crate::measure::{self, Window, availability, lag, latency, leaders, loss, recovery};
+use crate::measure::{self, availability, lag, latency, leaders, loss, recovery};
 use crate::wording;
 
 /// With the shortest election timeouts in use, this much starvation within one second can cause an

@@ -10,14 +10,15 @@
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    Bound, Cause, Check, CheckName, Comparison, FaultRecord, Interval, Leaders, Outcome, units,
+    Bound, Cause, Check, CheckName, Comparison, FaultRecord, Interval, Leaders, Outcome, Window,
+    units,
 };
 
 use super::reading::{Limit, Reading};
 use super::time_limits::missed_despite_extension;
 use crate::facts::Facts;
+use crate::measure::END;
 use crate::measure::progress::{self, MajorityWindow};
-use crate::measure::{END, Window};
 
 /// The lowest default limit on a wait. Allows for several elections at the usual one-second
 /// timeout.

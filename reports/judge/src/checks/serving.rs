@@ -1,10 +1,10 @@
 //! The `serving` gate: whatever worked before the faults must work after them.
 
+use splitbrain_record::log_line::template;
 use splitbrain_record::{Cause, Check, CheckName, Outcome, Phase, Proof, units};
 
 use super::time_limits::{has_prompt_errors, is_alone_in_silence, missed_despite_extension};
 use crate::facts::Facts;
-use crate::findings::template;
 use crate::measure::serving::{self, Deadline, Service, time_of};
 
 /// Evaluates the gate. It has a check for each distinct failure, since a known bug may cover only one.

@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::operation::{self, NodeId, Reason};
 use splitbrain_history::{Micros, Operation};
-use splitbrain_record::{Cause, Event, Outcome, Proof, Role, units};
+use splitbrain_record::starvation::{Starvation, has_prompt_peers};
+use splitbrain_record::{Cause, Event, Outcome, Proof, Role, Window, units};
 
 use crate::facts::Facts;
-use crate::measure::Window;
-use crate::measure::starvation::{Starvation, has_prompt_peers};
 
 /// Returns the outcome for a time limit that the store missed during `wait`.
 pub(super) fn missed(run: &Facts<'_>, proof: Proof, wait: Window) -> Outcome {

@@ -8,13 +8,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use splitbrain_record::log_line::template;
 use splitbrain_record::{CheckName, FaultClass, FaultKind, FaultName, Finding, KnownBug, Symptom};
 
 use super::consequences::{explains, forks_the_log, stall_rank};
 use super::crashes::LAST_LINE;
 use super::known::{LOGGED, exact_pattern};
 use super::severity::{Severity, are_alike};
-use super::template::template;
 use crate::measure::main_anomaly::rank;
 
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);

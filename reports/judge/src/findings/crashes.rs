@@ -5,6 +5,7 @@
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
+use splitbrain_record::log_line::{disk_error_in, is_memory_error, template};
 use splitbrain_record::{
     CheckName, Clue, Event, FaultClass, FaultRecord, Finding, OnData, Outage, ProcessChange,
     Provocation, Symptom,
@@ -12,35 +13,13 @@ use splitbrain_record::{
 
 use super::context::Context;
 use super::known;
-use super::template::template;
 use crate::measure::END;
 
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
 
-/// The C library's messages for a failing disk (strerror(3)), in lower case, as Go prints them.
-const DISK_ERRORS: [&str; 3] = ["no space left on device", "input/output error", "file too large"];
-
 /// A Go program exits with 2 after both a nil dereference and a deliberate panic. When a disk fault
 /// excuses that exit code, only this text reveals the crash.
 const GO_RUNTIME_ERROR: &str = "panic: runtime error";
-
-/// How glibc's allocator, its hardening checks and the sanitizers report corrupted memory.
-pub const MEMORY_ERRORS: [&str; 14] = [
-    "free(): ",
-    "malloc(): ",
-    "realloc(): ",
-    "malloc_consolidate(): ",
-    "munmap_chunk(): ",
-    "double free or corruption",
-    "corrupted size vs. prev_size",
-    "corrupted double-linked list",
-    "*** stack smashing detected ***",
-    "*** buffer overflow detected ***",
-    "ERROR: AddressSanitizer: ",
-    "ERROR: HWAddressSanitizer: ",
-    "WARNING: MemorySanitizer: ",
-    "ThreadSanitizer: heap-use-after-free",
-];
 
 /// The signals with which the kernel ends a process that had no chance to say why.
 const SUDDEN_SIGNALS: [&str; 7] =
@@ -82,25 +61,6 @@ impl Crash {
     fn is_of_process(&self, node: NodeId, start: Option<usize>) -> bool {
         self.node == node && self.start.zip(start).is_none_or(|(own, other)| own == other)
     }
-}
-
-/// Returns where a disk error's message ends in a log line, if the line has one.
-pub fn disk_error_in(line: &str) -> Option<usize> {
-    let line = line.to_ascii_lowercase();
-    DISK_ERRORS.iter().find_map(|error| Some(line.find(error)? + error.len()))
-}
-
-/// Returns whether a log line reports corrupted memory. glibc's messages begin a line, unlike a store's own
-/// message about a call to `malloc` that failed.
-pub fn is_memory_error(line: &str) -> bool {
-    let reports = |error: &&str| {
-        let is_about_call = error.ends_with("(): ");
-        if !is_about_call {
-            return line.contains(error);
-        }
-        line.strip_prefix(error).is_some_and(|rest| rest.starts_with(char::is_lowercase))
-    };
-    MEMORY_ERRORS.iter().any(reports)
 }
 
 /// Returns the findings for `crashes` and for the run's safe stops.

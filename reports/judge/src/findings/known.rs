@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
+use splitbrain_record::log_line::{occurs, template};
 use splitbrain_record::{Check, CheckName, Event, Finding, KnownBug, Outcome, RunSetup, Symptom};
 
 use super::context::Context;
-use super::template::{occurs, template};
 
 /// How the message of a crash begins if only a log shows it.
 pub(super) const LOGGED: &str = "logged: ";

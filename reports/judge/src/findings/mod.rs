@@ -11,9 +11,6 @@ pub(crate) mod crashes;
 pub(crate) mod describe;
 pub(crate) mod known;
 mod severity;
-mod template;
 
 pub use self::causes::{causes, entry, group, has_same_cause, is_silent_crash};
-pub use self::crashes::{MEMORY_ERRORS, disk_error_in, is_memory_error};
 pub use self::severity::Severity;
-pub use self::template::template;

@@ -12,9 +12,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::operation::{NodeId, Outcome};
 use splitbrain_history::{History, Operation};
-use splitbrain_record::FaultRecord;
-
-use super::Window;
+use splitbrain_record::{FaultRecord, Window};
 
 /// The counts from which availability is computed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -12,9 +12,10 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{Micros, Operation};
-use splitbrain_record::{Event, EventRecord, FaultRecord, GroupId, OnLinks, ProcessChange, Role};
+use splitbrain_record::{
+    Event, EventRecord, FaultRecord, GroupId, OnLinks, ProcessChange, Role, Window,
+};
 
-use super::Window;
 use super::groups::{Groups, role_in};
 use crate::measure::members::highest_member;
 

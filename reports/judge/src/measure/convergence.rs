@@ -11,9 +11,8 @@
 //! from the one that ends at 1.1 s, convergence took between 0.5 s and 1.1 s.
 
 use splitbrain_history::Micros;
-use splitbrain_record::{Convergence, Event, EventRecord, Phase, ReplicaComparison};
+use splitbrain_record::{Convergence, Event, EventRecord, Phase, ReplicaComparison, Window};
 
-use super::Window;
 use super::serving::time_of;
 
 /// The minimum time that an agreement must last.

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::operation::{NodeId, OpKind, Outcome, Reply};
 use splitbrain_history::{History, Micros};
-use splitbrain_record::FaultRecord;
+use splitbrain_record::{FaultRecord, Window};
 
-use super::Window;
 use super::gaps::ended_at;
 
 /// Counts a run's successful operations.

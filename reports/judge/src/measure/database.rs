@@ -9,13 +9,13 @@ use splitbrain_history::operation::Outcome;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{
-    DatabaseRecord, EventRecord, FailoverRecord, IsolationRecord, LatencyRecord, RunRecord,
+    DatabaseRecord, EventRecord, FailoverRecord, IsolationRecord, LatencyRecord, RunRecord, Window,
 };
 
 use super::cluster::ClusterHistory;
 use super::latency::{Latencies, latency};
 use super::main_anomaly::main_anomaly;
-use super::{END, Window, failover, loss};
+use super::{END, failover, loss};
 
 /// The SQL isolation levels. We use PostgreSQL's meaning of REPEATABLE READ. Under Adya's
 /// definition, it only differs from SERIALIZABLE for predicate reads, which the workload doesn't

@@ -6,10 +6,10 @@
 //! claim an outage of at least 2 s.
 
 use splitbrain_history::Micros;
-use splitbrain_record::{EventRecord, FaultRecord, Interval};
+use splitbrain_record::starvation::Starvation;
+use splitbrain_record::{EventRecord, FaultRecord, Interval, Window};
 
-use super::starvation::Starvation;
-use super::{END, Window};
+use super::END;
 
 /// The periods in one run that we can't blame on the store.
 #[derive(Clone, Debug, Default)]

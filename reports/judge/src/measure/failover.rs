@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Effect, Event, EventRecord, FaultStep, Role};
+use splitbrain_record::{Effect, Event, EventRecord, FaultStep, Role, Window};
 
 use super::doubt::Doubt;
-use super::{Window, gaps};
+use super::gaps;
 
 /// How long writes must stop to count as a failover. This is longer than clients need to reconnect.
 const STOP_MIN: Micros = Micros(200_000);

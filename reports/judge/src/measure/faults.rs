@@ -1,12 +1,12 @@
 //! Combines the measures that belong to each fault.
 
-use splitbrain_record::FaultRecord;
+use splitbrain_record::{FaultRecord, Window};
 
 use super::cluster::ClusterHistory;
 use super::doubt::Doubt;
 use super::outage::Outages;
 use super::recovery::Recoveries;
-use super::{END, MeasureInput, Window, final_restart, loss};
+use super::{END, MeasureInput, final_restart, loss};
 
 /// Returns the faults with their outages, recoveries and lost writes filled in. The gates, the
 /// reports and `summary.json` all use these records.

@@ -15,10 +15,10 @@
 //! clients waited for 3 s.
 
 use splitbrain_history::{History, Micros, Operation};
-use splitbrain_record::GroupId;
+use splitbrain_record::{GroupId, Window};
 
+use super::END;
 use super::groups::Groups;
-use super::{END, Window};
 
 /// The shortest wait that counts as an outage. Shorter waits are normal, such as one fsync on a
 /// busy machine.

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros, Operation};
-use splitbrain_record::GroupId;
+use splitbrain_record::{GroupId, Window};
 
-use super::Window;
 use super::cluster::ClusterHistory;
 use super::gaps::IDLE_MAX;
 

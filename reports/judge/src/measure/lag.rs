@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 use consistency_checker::linearizable::staleness::ages;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Event, EventRecord, GroupId};
+use splitbrain_record::{Event, EventRecord, GroupId, Window};
 
-use super::Window;
 use super::groups::Groups;
 
 /// One node's maximum lag.

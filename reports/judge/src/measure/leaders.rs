@@ -8,9 +8,8 @@
 use std::collections::BTreeMap;
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{EventRecord, GroupId, Role};
+use splitbrain_record::{EventRecord, GroupId, Role, Window};
 
-use super::Window;
 use super::groups::{Groups, role_in};
 
 /// Counts the leader changes. Returns `None` if no node ever claimed to be the leader.

@@ -23,9 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_history::operation::{NodeId, Op, Reply, Value};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, Operation, OperationId};
-use splitbrain_record::{EventRecord, FaultId, FaultRecord};
+use splitbrain_record::{EventRecord, FaultId, FaultRecord, Window};
 
-use super::Window;
 use super::cluster::ClusterHistory;
 use crate::measure::final_restart;
 

@@ -7,12 +7,12 @@
 //! serve them.
 
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{FaultRecord, GroupId, Interval};
+use splitbrain_record::{FaultRecord, GroupId, Interval, Window};
 
+use super::END;
 use super::doubt::Doubt;
 use super::gaps::{self, Gap, OUTAGE_MIN};
 use super::groups::Groups;
-use super::{END, Window};
 
 /// How long the store must serve requests before we consider it back. A node that rejoins with a
 /// higher term can still make the leader step down.

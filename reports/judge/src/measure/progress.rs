@@ -26,10 +26,9 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
-use splitbrain_record::FaultKind;
 use splitbrain_record::{Event, EventRecord, FaultRecord, GroupId, Link, OnLinks, ProcessChange};
+use splitbrain_record::{FaultKind, Window};
 
-use super::Window;
 use super::gaps::{self, Gap};
 use super::groups::Groups;
 use crate::measure::members::highest_member;

@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::operation::{NodeId, OpKind};
 use splitbrain_history::{History, Micros, Operation};
-use splitbrain_record::{Event, EventRecord, FaultRecord, Interval};
+use splitbrain_record::{Event, EventRecord, FaultRecord, Interval, Window};
 
 use super::doubt::Doubt;
 use super::gaps::{self, Gap, OUTAGE_MIN};
 use super::outage::{Outages, STABLE, is_caused_at};
-use super::{END, MeasureInput, Window};
+use super::{END, MeasureInput};
 use crate::measure::members::members_at;
 
 /// Any longer wait may continue an outage, no matter how slow the store was before the faults.

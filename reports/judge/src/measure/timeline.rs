@@ -7,12 +7,12 @@
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros, Operation};
-use splitbrain_record::{EventRecord, FaultId, FaultKind, FaultRecord, ReplicaComparison};
+use splitbrain_record::{EventRecord, FaultId, FaultKind, FaultRecord, ReplicaComparison, Window};
 
 use super::cluster::{ClusterHistory, NodeState};
+use super::convergence;
 use super::group_timeline::{self, GroupRow};
 use super::latency::{Latencies, latency};
-use super::{Window, convergence};
 
 /// Round column lengths, in microseconds.
 const LENGTHS: [u64; 16] = [

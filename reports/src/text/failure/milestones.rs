@@ -14,13 +14,13 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{Micros, Operation, Origin};
+use splitbrain_judge::measure::END;
 use splitbrain_judge::measure::cluster::{ClusterHistory, NodeState};
-use splitbrain_judge::measure::{END, Window};
 use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
 use splitbrain_record::{
     Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, ProcessChange, Restart, RunRecord,
-    process_name, units,
+    Window, process_name, units,
 };
 use splitbrain_record::{FaultEnding, FaultKind};
 

@@ -3,9 +3,8 @@
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
-use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::lag::{self, Lag};
-use splitbrain_record::{RunRecord, units};
+use splitbrain_record::{RunRecord, Window, units};
 
 use crate::text::RunDetail;
 use crate::text::layout::document::Document;

@@ -15,12 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_history::{Micros, Operation};
-use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::cluster::NodeState;
 use splitbrain_judge::measure::group_timeline::{GroupRow, GroupState};
 use splitbrain_judge::measure::groups::Groups;
 use splitbrain_judge::measure::timeline::{Difference, Span, Timeline};
-use splitbrain_record::{CheckName, Convergence, GroupId, RunRecord, page, units};
+use splitbrain_record::{CheckName, Convergence, GroupId, RunRecord, Window, page, units};
 
 use super::commands;
 use crate::text::RunDetail;

@@ -1,7 +1,6 @@
 //! The verdict, which is the last line on a screen.
 
-use splitbrain_judge::ExitCode;
-use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{ExitCode, Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::findings;
 use crate::text::Style;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_judge::findings::template;
 use splitbrain_judge::{HIDDEN_EXIT, assertion_coverage, quotes_the_store, wording};
+use splitbrain_record::log_line::template;
 use splitbrain_record::{
     Check, CheckName, Event, FaultKind, Measurement, Metric, Outcome, Purpose, RunRecord,
     SuiteRecord, units,

@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use splitbrain_history::operation::{Key, NodeId, Op, Outcome, Reply};
-use splitbrain_judge::measure::Window;
-use splitbrain_record::ReplicaComparison;
+use splitbrain_record::{ReplicaComparison, Window};
 
 /// One node's or client's responses, by read index.
 pub(crate) type Answers = BTreeMap<usize, Outcome>;

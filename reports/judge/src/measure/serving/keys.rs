@@ -10,11 +10,11 @@ use std::ops::Range;
 
 use splitbrain_history::operation::{Reason, Reply};
 use splitbrain_history::{History, Kind, Micros, Operation};
-use splitbrain_record::{EventRecord, Phase};
+use splitbrain_record::{EventRecord, Phase, Window};
 use splitbrain_workloads::rewrite;
 
 use super::{Deadline, Service, describe, reason, time_of, worst};
-use crate::measure::{END, Window};
+use crate::measure::END;
 
 /// Judges the final reads and the rewrites.
 pub fn judge_keys(events: &[EventRecord], history: &History) -> Service {

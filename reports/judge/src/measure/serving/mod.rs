@@ -15,11 +15,9 @@ mod tests;
 
 use splitbrain_history::operation::{Op, Outcome};
 use splitbrain_history::{History, Micros, Operation};
+use splitbrain_record::starvation::Starvation;
 
-use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, Proof, RunSetup, units};
-
-use super::Window;
-use super::starvation::Starvation;
+use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, Proof, RunSetup, Window, units};
 
 /// How many writes we want after the last heal, over all workloads, so that the checkers have
 /// something to judge. The first 32 may all go to new keys, and some bugs only show when a key is

@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::{NodeId, OpKind};
 use splitbrain_history::{History, Micros};
-use splitbrain_record::{Event, EventRecord, FaultStep, Phase, Proof, Role, RunSetup};
+use splitbrain_record::starvation::{Starvation, has_prompt_peers};
+use splitbrain_record::{Event, EventRecord, FaultStep, Phase, Proof, Role, RunSetup, Window};
 
 use super::baseline::{Attempt, Baseline, SAMPLE_MIN, attempts};
 use super::catch_up::Followers;
 use super::{Deadline, Service, describe, faults, proof, time_of, worst};
-use crate::measure::starvation::{Starvation, has_prompt_peers};
-use crate::measure::{END, Window, main_faults};
+use crate::measure::{END, main_faults};
 
 /// How many operations each node must have received since the last heal.
 const ATTEMPTS_MIN: usize = 10;

@@ -14,8 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use splitbrain_history::operation::{Consistency, NodeId, Op};
-use splitbrain_judge::measure::Window;
-use splitbrain_record::Event;
+use splitbrain_record::{Event, Window};
 use splitbrain_testbed::cluster::Cluster;
 
 /// The shortest pause between two samples.

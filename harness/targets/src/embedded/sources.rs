@@ -1,23 +1,23 @@
-//! Embeds the data files in `workloads/` into the binary, for `src/embedded.rs`.
+//! Lists the data files in a checkout. The root package's build script includes this file too.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Writes `workloads.rs`, an array with each embedded file's path and contents.
-fn main() {
-    let root = Path::new(&env("CARGO_MANIFEST_DIR")).join("../../workloads");
+/// Returns the directories in `workloads/` whose files are embedded.
+pub(crate) fn directories(workloads: &Path) -> [PathBuf; 4] {
+    ["stores", "suites", "drivers", "examples"].map(|name| workloads.join(name))
+}
 
-    let mut array = String::from("&[\n");
-    for directory in ["stores", "suites", "drivers", "examples"].map(|name| root.join(name)) {
-        println!("cargo::rerun-if-changed={}", directory.display());
-        for file in files_below(&directory) {
-            let name = file.strip_prefix(&root).expect("the file is below the root");
-            array += &format!("({name:?}, include_str!({file:?})),\n");
-        }
+/// Returns each file's path below `workloads` and its contents.
+pub(crate) fn read(workloads: &Path) -> Vec<(String, String)> {
+    let mut files = Vec::new();
+    for file in directories(workloads).iter().flat_map(|directory| files_below(directory)) {
+        let name = file.strip_prefix(workloads).expect("the file is below the root");
+        let text = fs::read_to_string(&file)
+            .unwrap_or_else(|error| panic!("cannot read {}: {error}", file.display()));
+        files.push((name.display().to_string(), text));
     }
-
-    fs::write(Path::new(&env("OUT_DIR")).join("workloads.rs"), array + "]")
-        .expect("OUT_DIR is writable");
+    files
 }
 
 /// Returns the files below a directory, sorted so that `NAME.yaml` precedes `NAME-more.yaml`.
@@ -37,8 +37,4 @@ fn is_carried(path: &Path) -> bool {
     let name = path.file_name().expect("an entry has a name").to_string_lossy();
     let is_generated = ["target", "runs", "__pycache__"].contains(&name.as_ref());
     !name.starts_with('.') && !is_generated && !path.ends_with("examples/turmoil")
-}
-
-fn env(name: &str) -> String {
-    std::env::var(name).expect("cargo sets this variable")
 }

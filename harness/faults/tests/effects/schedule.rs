@@ -1,12 +1,13 @@
 //! Tests the injector's scheduling: ordering, waiting, deadlines, and following the leader.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Effect;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_testbed::Testbed;
+use splitbrain_testbed::{ProcessInfo, Testbed};
 use tokio::sync::watch;
 
 use super::sleep_cluster::{
@@ -16,6 +17,20 @@ use super::sleep_cluster::{
 
 /// How many times we repeat the test for simultaneous faults.
 const ROUNDS: usize = 20;
+
+/// Waits until a condition holds, for at most a minute.
+async fn until(condition: impl AsyncFn() -> bool) {
+    let began = tokio::time::Instant::now();
+    while !condition().await {
+        assert!(began.elapsed() < Duration::from_secs(60), "the condition never held");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// Returns how many faults have become active, according to an event log.
+fn in_force(events: &Path) -> usize {
+    std::fs::read_to_string(events).unwrap_or_default().matches("\"in-force\"").count()
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_is_healed_by_its_before_time() {
@@ -38,9 +53,7 @@ async fn a_cancelled_heal_loses_no_record() {
 
     // Both faults hit n1, so the first is over by the time the second is active.
     let events = cluster.directory.path().join("events.jsonl");
-    while std::fs::read_to_string(&events).unwrap().matches("\"in-force\"").count() < 2 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until(async || in_force(&events) >= 2).await;
 
     // On one thread, the second fault cannot heal during a single poll.
     assert!(injection.heal_all().now_or_never().is_none());
@@ -58,9 +71,8 @@ async fn follow_heals_the_old_leader_and_hits_the_new_one() {
     let fault = "pause: { node: leader, follow: leader, at: 1s, for: 1s }";
     let watched = cluster.clone();
     let (record, notes) = inject_while(&cluster, fault, |roles| async move {
-        while !watched.process(NodeId(1)).await.is_some_and(|process| process.is_stopped) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        let is_paused = |process: ProcessInfo| process.is_stopped;
+        until(async move || watched.process(NodeId(1)).await.is_some_and(is_paused)).await;
         roles.send_replace(status_led_by(NodeId(2), 2));
     })
     .await;
@@ -170,9 +182,7 @@ async fn a_no_op_fault_that_follows_the_leader_has_no_effect() {
     let events = cluster.directory.path().join("events.jsonl");
     let (record, notes) = inject_while(&cluster, fault, |roles| async move {
         // The no-op changes no process, so watch the events instead.
-        while !std::fs::read_to_string(&events).is_ok_and(|text| text.contains("\"in-force\"")) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        until(async move || in_force(&events) > 0).await;
         roles.send_replace(status_led_by(NodeId(2), 2));
     })
     .await;

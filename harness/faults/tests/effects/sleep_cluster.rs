@@ -10,11 +10,13 @@ use async_trait::async_trait;
 use nix::sys::signal::Signal;
 use splitbrain_faults::{Injection, Injector};
 use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
 use splitbrain_record::{Effect, FaultRecord, Link, NetworkFinding, Role};
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::disk::DiskReport;
-use splitbrain_targets::{MemberChange, Members, Replica, RequestError};
+use splitbrain_targets::{KnownTargets, MemberChange, Members, Replica, RequestError, loading};
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::host::{NodeFile, NodeFiles};
@@ -29,8 +31,6 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-
-use crate::support::program;
 
 /// A testbed of three `sleep` processes. It can ignore all changes, which turns faults into no-ops.
 pub(crate) struct SleepCluster {
@@ -48,7 +48,7 @@ pub(crate) struct SleepCluster {
 
 impl SleepCluster {
     pub(crate) async fn start(applies_changes: bool) -> Arc<SleepCluster> {
-        let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
+        let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_test-reaper"))).unwrap();
         let processes = reaper.into_async().unwrap();
         let (network, _unknown_peers) = Proxies::new(Arc::new(RunAddress::take().unwrap()));
         let cluster = SleepCluster {
@@ -242,9 +242,19 @@ impl Links for SleepCluster {
     }
 }
 
+/// Plans `faults` for the built-in store, which supports all of them.
 pub(crate) fn planned(faults: &str) -> PlannedRun {
     let settings = if faults.contains("membership") { "spares: 1" } else { "nodes: 3" };
-    super::plan_faults(settings, faults)
+    let test = format!("{{ name: test, workload: set, duration: 5s, faults: [{faults}] }}");
+    let text = format!("suite: faults\ntarget: {{ store: {{ {settings} }} }}\ntests: [{test}]");
+
+    let mut store = loading::embedded_targets().get(loading::BUILTIN).unwrap().clone();
+    // The `check` command would run this test binary.
+    store.general.check = None;
+    let targets = KnownTargets::from_iter([store]);
+
+    let suite = suite::parse("faults.yaml", &text, &targets).unwrap();
+    plan::expand(&suite, &targets, Seed(1), None).unwrap().remove(0)
 }
 
 pub(crate) fn status_led_by(leader: NodeId, epoch: u64) -> ClusterStatus {

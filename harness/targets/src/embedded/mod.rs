@@ -1,22 +1,48 @@
-//! The stores, suites, driver sources and examples in `workloads/`, which `build.rs` embeds in the
-//! binary.
+//! The stores, suites, driver sources and examples in `workloads/`.
+//!
+//! The root package embeds them in the program, and its `main` provides them. An edit to one of them
+//! therefore recompiles no other crate.
+
+mod sources;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::{fs, io};
+use std::sync::OnceLock;
+use std::{env, fs, io};
 
 /// Each file's path below `workloads/` and its contents, sorted by directory.
-static FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
+pub type Files = &'static [(&'static str, &'static str)];
+
+static FILES: OnceLock<Files> = OnceLock::new();
+
+/// Provides the files that the program has embedded. `main` must call this first.
+pub fn provide(files: Files) {
+    FILES.set(files).expect("no file has been read yet");
+}
+
+fn files() -> Files {
+    FILES.get_or_init(read_for_tests)
+}
+
+/// Reads the files from the checkout, for test programs, which have their own `main`.
+fn read_for_tests() -> Files {
+    let package = env::var_os("CARGO_MANIFEST_DIR").expect("Cargo runs the tests");
+    let mut candidates = Path::new(&package).ancestors().map(|root| root.join("workloads"));
+    let workloads = candidates.find(|path| path.join("stores").is_dir()).expect("a checkout");
+
+    let files = sources::read(&workloads).into_iter();
+    files.map(|(path, text)| (&*path.leak(), &*text.leak())).collect::<Vec<_>>().leak()
+}
 
 /// Returns the relative path and text of each file below a directory in `workloads/`.
 pub fn below(directory: &str) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
     let prefix = format!("{directory}/");
-    FILES.iter().filter_map(move |(path, text)| Some((path.strip_prefix(&prefix)?, *text)))
+    files().iter().filter_map(move |(path, text)| Some((path.strip_prefix(&prefix)?, *text)))
 }
 
 /// Returns a file's text, given its path below `workloads/`.
 pub fn text(path: &str) -> Option<&'static str> {
-    FILES.iter().find(|(embedded, _)| *embedded == path).map(|(_, text)| *text)
+    files().iter().find(|(embedded, _)| *embedded == path).map(|(_, text)| *text)
 }
 
 /// Returns the directory name and the text of each store's `target.yaml`.

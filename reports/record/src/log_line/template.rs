@@ -48,7 +48,7 @@ pub fn template(message: &str) -> Option<String> {
 }
 
 /// Returns whether `pattern` occurs in `text`, where `*` stands for anything.
-pub(super) fn occurs(pattern: &str, text: &str) -> bool {
+pub fn occurs(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     parts.try_fold(text, |rest, part| Some(rest.split_once(part)?.1)).is_some()
 }

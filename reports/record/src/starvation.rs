@@ -7,9 +7,8 @@
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros, Operation};
-use splitbrain_record::{Event, EventRecord};
 
-use super::Window;
+use crate::{Event, EventRecord, Window};
 
 /// If more than this share of a timed-out wait was starved, the store may just have been late.
 const RELEVANT_SHARE: f64 = 0.25;

@@ -1,6 +1,6 @@
 //! The exit codes that commands return.
 
-use splitbrain_record::RunResult;
+use crate::RunResult;
 
 /// A command's exit code. Scripts and CI depend on the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,3 @@
+//! The tests of faults that need real processes, but no store.
+
+mod effects;
