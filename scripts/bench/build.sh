@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Measures building and testing in fresh clones of some commits, one after the other. Use an idle machine.
 #
-# Usage: [STEPS="run test edit install"] scripts/bench/build.sh [COMMIT...]      by default b5ff87fc and HEAD
+# Usage: [STEPS="run test edit install"] scripts/bench/build.sh [COMMIT...]      by default HEAD
 #
-# The last column compares each time with the first commit's. `test` and `edit` need `run` before them.
+# The last column compares each time with the first commit's. `test` needs `run` before it.
 set -eu
 cd "$(dirname "$0")/../.."
 root=$PWD
-[ $# -gt 0 ] || set -- b5ff87fc HEAD
+[ $# -gt 0 ] || set -- HEAD
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 declare -A baseline
@@ -21,10 +21,14 @@ timed() { # what, command...
   printf '%-10s %-34s %5d s  %3d %%\n' "$commit" "$1" "$seconds" $((100 * seconds / ${baseline[$1]}))
 }
 
-# Changes the first sentence that a file formats.
-edit() {
-  sed -i '0,/format!("/s//&edited /' "$1"
-  if git diff --quiet -- "$1"; then echo "$1 formats no sentence" && exit 1; fi
+# Times a command after an edit, three times. The edit lengthens the first line that matches the pattern.
+after_edit() { # what, file, pattern, command...
+  "${@:4}" >"$scratch/log" 2>&1 || true
+  grep -q "$3" "$2" || { echo "$2 has no line with $3" && exit 1; }
+  for _ in 1 2 3; do
+    sed -i "0,/$3/s//&edited /" "$2"
+    timed "$1" "${@:4}"
+  done
 }
 
 for commit in "$@"; do
@@ -39,10 +43,10 @@ for commit in "$@"; do
       test) timed 'cargo test --workspace' cargo test --locked --workspace --no-fail-fast ;;
       install) timed 'cargo install --path .' cargo install --locked --path . --force --root "$scratch" ;;
       edit)
-        edit harness/src/cli/run/mod.rs
-        timed 'rebuild after editing the CLI' cargo build --locked
-        edit reports/src/text/screens/run.rs
-        timed 'rebuild after editing a report' cargo build --locked
+        after_edit 'the judge, then its tests' reports/judge/src/recheck.rs 'expect("' cargo test -p splitbrain-judge
+        after_edit 'the runner, then a cluster test' harness/runner/src/run/phases/mod.rs 'expect("' \
+          cargo test --test harness the_commands_can_be_killed_paused_and_cut_off
+        after_edit 'a target, then validate' workloads/stores/builtin/target.yaml '^# ' cargo run -- validate release
         ;;
       *) echo "unknown step $step" && exit 2 ;;
     esac

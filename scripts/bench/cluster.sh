@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Sourced by the benchmarks to run a local cluster of three nodes.
+# Sourced by store.sh to run a local cluster of three nodes.
 #
 # Sets `node` and `load` (the programs), `ip` (a private loopback address), `out` (a temporary directory)
 # and `pids` (the running nodes). Kills the nodes on exit.

@@ -5,7 +5,6 @@
 #   LOAD, such as 'put 1', selects one load and skips async and the other models.
 #   With `models`, the store is compared only with those, and etcd is not needed.
 #   With `baseline`, it is compared only with another build of splitbrain-node, which BASELINE=FILE names.
-#   With `shards`, shards.sh runs instead.
 #
 # store: profile raft over HTTP/JSON. etcd: the one on PATH with its defaults, over gRPC. etcd-json: the
 # same through its JSON gateway. async: the store with replication=async, to show the cost of a majority.
@@ -19,7 +18,6 @@
 set -eu
 cd "$(dirname "$0")/../.."
 rounds=${1:-5} seconds=${2:-3} only=${3:-}
-[ "$only" != shards ] || exec scripts/bench/shards.sh "$rounds" "$seconds"
 foreign_max=10
 case $only in
   '') targets=(store etcd etcd-json async multi-leader leaderless) ;;
@@ -79,7 +77,7 @@ for round in $(seq "$rounds"); do
       arguments=()
       for pid in "${pids[@]}"; do arguments+=(--pid "$pid"); done
       for n in $entries; do arguments+=(--address "$ip:2100$n"); done
-      numbers=$("$load" load --target "$speaks" --operation "$operation" \
+      numbers=$("$load" --target "$speaks" --operation "$operation" \
         --clients "$clients" --seconds "$seconds" "${arguments[@]}")
       read -r rate p50 p99 foreign <<<"$numbers"
       printf '%-6s %-8s %-12s %10s %9s %9s %9s\n' "$round" "$operation-$clients" "$target" \

@@ -1,4 +1,4 @@
-//! Generates EDN histories for `scripts/bench/checker.sh`, by simulating a correct store with busy
+//! Generates EDN histories by simulating a correct store with busy
 //! clients.
 //!
 //! Every operation takes effect between its invocation and its completion. Some writes get no

@@ -44,39 +44,9 @@ fn process(pid: u32) -> Option<u64> {
 impl Sample {
     /// Returns the background load since an earlier sample, in percent of all cores.
     pub fn since(self, before: Sample) -> f64 {
-        self.load_since(before).percent()
-    }
-
-    /// Returns the background load since an earlier sample, in a form that can be summed over
-    /// intervals.
-    pub fn load_since(self, before: Sample) -> Load {
         let busy = self.busy - before.busy;
+        // This includes all interrupts, although some are ours.
         let others = busy.saturating_sub(self.ours.saturating_sub(before.ours));
-        Load { others, total: self.total - before.total }
-    }
-}
-
-/// The CPU load that other programs caused during an interval. This includes all interrupts,
-/// although some are ours.
-#[derive(Clone, Copy)]
-pub struct Load {
-    /// The clock ticks that other programs used.
-    others: u64,
-    /// The interval's total clock ticks.
-    total: u64,
-}
-
-impl Load {
-    /// Returns the load in percent of all cores.
-    pub fn percent(self) -> f64 {
-        100.0 * self.others as f64 / self.total.max(1) as f64
-    }
-}
-
-impl std::ops::Add for Load {
-    type Output = Load;
-
-    fn add(self, other: Load) -> Load {
-        Load { others: self.others + other.others, total: self.total + other.total }
+        100.0 * others as f64 / (self.total - before.total).max(1) as f64
     }
 }

@@ -1,16 +1,14 @@
-//! The benchmarks' load generator. `load` measures throughput and latency, and [`failover`]
-//! measures one failover.
+//! The load generator of `scripts/bench/store.sh`, which measures throughput and latency.
 //!
 //! Each client has its own connection and one request in flight. For example, 64 clients that each
 //! wait 2 ms for a response make 32,000 requests per second. Any error ends the run, so that errors
-//! can't count as throughput. `load` prints:
+//! can't count as throughput. It prints:
 //!
 //! ```text
 //! requests per second, p50 ms, p99 ms, load of other programs in percent of the machine
 //! ```
 
 mod etcd;
-mod failover;
 mod foreign;
 mod gateway;
 mod http1;
@@ -21,8 +19,8 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
-use clap::{Args, Parser, ValueEnum};
+use anyhow::{Context, Result};
+use clap::{Parser, ValueEnum};
 use hdrhistogram::Histogram;
 use tokio::task::LocalSet;
 
@@ -33,16 +31,8 @@ const KEYS: u64 = 10_000;
 /// The size of each value, in bytes.
 const VALUE_BYTES: usize = 256;
 
-/// Measurements for the benchmarks in `scripts/`.
+/// Runs many clients for a fixed time.
 #[derive(Parser)]
-enum Mode {
-    /// Runs many clients for a fixed time.
-    Load(Arguments),
-    /// Runs one failover trial.
-    Failover(failover::Trial),
-}
-
-#[derive(Args)]
 struct Arguments {
     /// The store and its protocol
     #[arg(long)]
@@ -56,9 +46,6 @@ struct Arguments {
     /// The number of clients, each with its own connection
     #[arg(long)]
     clients: u64,
-    /// Perform this many writes, cycling through the keys, instead of measuring; prints nothing
-    #[arg(long, conflicts_with_all = ["warm", "seconds"])]
-    count: Option<u64>,
     /// Seconds of warm-up
     #[arg(long, default_value_t = 1.0)]
     warm: f64,
@@ -87,12 +74,6 @@ enum Operation {
     Put,
     /// A linearizable read of one key.
     Get,
-    /// A read from the node's local state; for the built-in store only.
-    GetLocal,
-    /// A transaction that writes a key and its neighbor; for the built-in store only.
-    TransactNear,
-    /// A transaction that writes two distant keys, `KEY` and `tKEY`; for the built-in store only.
-    TransactFar,
 }
 
 /// A connection of any kind.
@@ -115,16 +96,6 @@ impl Connection {
         match (self, operation) {
             (Connection::Store(store), Operation::Put) => store::put(store, key, value).await,
             (Connection::Store(store), Operation::Get) => store::get(store, key).await,
-            (Connection::Store(store), Operation::GetLocal) => store::get_local(store, key).await,
-            (Connection::Store(store), Operation::TransactNear) => {
-                store::put_both(store, [key, &format!("{key}t")], value).await
-            }
-            (Connection::Store(store), Operation::TransactFar) => {
-                store::put_both(store, [key, &format!("t{key}")], value).await
-            }
-            (_, Operation::GetLocal | Operation::TransactNear | Operation::TransactFar) => {
-                bail!("--operation: expected put or get, or --target store")
-            }
             (Connection::EtcdJson(etcd), Operation::Put) => gateway::put(etcd, key, value).await,
             (Connection::EtcdJson(etcd), Operation::Get) => gateway::get(etcd, key).await,
             (Connection::Etcd(etcd), Operation::Put) => etcd.put(key, value).await,
@@ -134,27 +105,17 @@ impl Connection {
 }
 
 fn main() -> Result<()> {
-    let mode = Mode::parse();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    LocalSet::new().block_on(&runtime, async {
-        match mode {
-            Mode::Load(arguments) => run(arguments).await,
-            Mode::Failover(trial) => failover::run(trial).await,
-        }
-    })
+    LocalSet::new().block_on(&runtime, run(Arguments::parse()))
 }
 
 async fn run(arguments: Arguments) -> Result<()> {
-    let Arguments { target, addresses, operation, clients, count, warm, seconds, mut pids } =
-        arguments;
+    let Arguments { target, addresses, operation, clients, warm, seconds, mut pids } = arguments;
     pids.push(std::process::id());
     let value: Rc<str> = "v".repeat(VALUE_BYTES).into();
     let address = addresses[0];
-    if let Some(count) = count {
-        return fill(target, address, clients, count, &value).await;
-    }
-    if matches!(operation, Operation::Get | Operation::GetLocal) {
-        fill(target, address, clients, KEYS, &value).await?;
+    if operation == Operation::Get {
+        fill(target, address, clients, &value).await?;
     }
     let begin = Instant::now() + Duration::from_secs_f64(warm);
     let end = begin + Duration::from_secs_f64(seconds);
@@ -199,14 +160,8 @@ async fn run(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Performs the given number of writes, cycling through the keys.
-async fn fill(
-    target: Target,
-    address: SocketAddr,
-    clients: u64,
-    count: u64,
-    value: &Rc<str>,
-) -> Result<()> {
+/// Writes every key once.
+async fn fill(target: Target, address: SocketAddr, clients: u64, value: &Rc<str>) -> Result<()> {
     let next = Rc::new(Cell::new(0));
     let mut tasks = Vec::new();
     for _ in 0..clients {
@@ -215,11 +170,11 @@ async fn fill(
             let mut connection = Connection::open(target, address).await?;
             loop {
                 let number: u64 = next.get();
-                if number == count {
+                if number == KEYS {
                     return anyhow::Ok(());
                 }
                 next.set(number + 1);
-                connection.ask(Operation::Put, &key(number % KEYS), &value).await?;
+                connection.ask(Operation::Put, &key(number), &value).await?;
             }
         }));
     }
