@@ -30,7 +30,7 @@ list_parts() {
   seq --format long-tests-%g "$long_test_parts"
   seq --format seeded-bugs-%g "$seeded_bug_parts"
   printf '%s\n' "${!test_parts[@]}" "${!kubernetes_parts[@]}" | sort
-  printf '%s\n' release arm64 packages random-cases simulations other-workspaces replication-models examples test-runners connection-strings matrix
+  printf '%s\n' release arm64 packages random-cases simulations other-workspaces replication-models examples test-runners connection-strings matrix safeguards urls
 
   for file in workloads/stores/*/ci.txt; do
     store=$(basename "$(dirname "$file")")
@@ -50,26 +50,20 @@ compile() { # arguments of cargo...
 }
 
 compile_tests() {
-  compile test --workspace --no-run --test harness
+  compile test -p splitbrain -p splitbrain-faults --no-run --test harness --test faults || return
+  provide cargo-nextest cargo-nextest || record "installation of cargo-nextest" 1 "it failed"
 }
 
-ignored_tests=(cargo test --workspace --locked --test harness -- --ignored)
-
 run_long_tests() { # number of the part
-  local filter names skips=(--skip the_release_gate --skip the_described_store_passes)
+  local filter skips=(--skip the_release_gate --skip the_described_store_passes)
   compile_tests || return
   for filter in "${test_parts[@]}"; do skips+=(--skip "$filter"); done
-
-  # Tests in one file take about equally long, so we deal them out in turn.
-  step 1m "list of the long tests" "${ignored_tests[@]}" --list --format terse "${skips[@]}" >/dev/null || return
-  mapfile -t names < <(sed -n 's/: test$//p' "$out/list of the long tests.log" | sed -n "$1~${long_test_parts}p")
-  # Without names, every ignored test would run.
-  [ "${#names[@]}" -gt 0 ] || record "list of the long tests" 1 "it is empty" || return
 
   step 5m "installation" "$SPLITBRAIN" install etcd
   link_etcd
   unpack_engine
-  step 20m "long tests" "${ignored_tests[@]}" --exact "${names[@]}"
+  # Tests in one file take about equally long, so we deal them out in turn.
+  step 20m "long tests" cargo long-tests --locked --partition "count:$1/$long_test_parts" -- "${skips[@]}"
 }
 
 run_named_tests() { # part
@@ -79,7 +73,7 @@ run_named_tests() { # part
     file-systems) install_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs ;;
   esac
 
-  filtered_tests 20m "$1" "${ignored_tests[@]}" "${test_parts[$1]}"
+  step 20m "$1" cargo long-tests --locked "${test_parts[$1]}"
 }
 
 # Each line of a store's ci.txt is `NAME: ARGUMENTS`, for `splitbrain install NAME` and `splitbrain run
@@ -230,6 +224,23 @@ run_connection_strings() {
   step 15m "installation" "$SPLITBRAIN" install mysql mongodb
   install_python pymongo
   step 10m "connection strings" "$out/python/bin/python" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql mongodb
+}
+
+# Each safeguard and seeded bug that real processes can show has a canary in one of these suites.
+run_safeguards() {
+  local suite
+  compile build || return
+  for suite in safeguards seeded-bugs disk; do
+    step 20m "the suite $suite" "$SPLITBRAIN" run "$suite" --out "$out/safeguards"
+  done
+}
+
+# The other stores' drivers would not fit in the time, and `connection-strings` covers their URLs.
+run_urls() {
+  compile build || return
+  install_packages openssl=openssl
+  step 15m "installation" "$SPLITBRAIN" install postgres redis etcd
+  step 20m "runs by URL" scripts/dev/try-urls.sh postgres redis etcd
 }
 
 run_seeded_bugs() { # number of the part

@@ -98,6 +98,7 @@ check_pull_request() {
   # Tests and stores often wait, so the lints run beside them.
   start 45m "lints" beside_step tests cargo clippy --workspace --all-targets --locked -- -D warnings
   step 20m "tests" cargo test --workspace --locked --no-fail-fast
+  step 10m "shared artifacts" scripts/dev/same-features.sh
   filtered_tests 5m "lease in etcd" cargo test --workspace --locked --test cluster -- --ignored
   step 5m "short runs of real stores" scripts/dev/try-stores.sh "$out/stores" \
     "etcd --only leader-cut-off" "redis --only canary-backup" "postgres --only standby-cut-off" \
