@@ -53,12 +53,8 @@ DURABLE_VARIANTS = {
     "redis-cluster": {**DURABLE, "skip": {"membership": "a spare becomes a new shard"}},
 }
 
-# The standard suite promotes a node by hand only after a kill, when it is rarely behind. Without a warning, these
-# rows would suggest that asynchronous replication is safe.
-WARNINGS = {
-    "mysql": "**a failover can lose commits,** as `splitbrain run mysql --only source-cut-off` shows",
-    "postgres": "**a failover can lose commits,** as `splitbrain run postgres --only primary-cut-off` shows",
-}
+# These also work with four and five nodes. The others have a quorum or a list of nodes for their own size.
+RESIZABLE = {*LINEARIZABLE, "consul", "openldap", "zookeeper"}
 NAMED_TESTS_MAX = 3
 
 
@@ -68,6 +64,8 @@ def suite(store):
     The target keeps its `bugs`, which name a failure without tolerating it.
     """
     guarantee = {**LINEARIZABLE, **DURABLE_VARIANTS}.get(store, DURABLE)
+    if store in RESIZABLE:
+        guarantee = {**guarantee, "nodes": [3, 4, 5]}
     target = {"like": store, "explore": {"set": None, "guarantees": [guarantee]}}
     return json.dumps({"suite": store, "target": target})
 
@@ -153,8 +151,7 @@ def row(store, summary):
 
     checked = "linearizability" if store in LINEARIZABLE else "lost writes"
     passed = sum(run["result"] == "pass" for run in runs)
-    warnings = [WARNINGS[store]] if store in WARNINGS else []
-    lines = (warnings + findings(runs) or ["none"]) + gaps(runs)
+    lines = (findings(runs) or ["none"]) + gaps(runs)
     return f"| {name} | {checked} | {passed} of {len(runs)} | {'<br>'.join(lines)} |\n"
 
 

@@ -14,7 +14,9 @@ use splitbrain_config::from_json;
 use splitbrain_config::usage::usage;
 use splitbrain_history::level::Conflicts;
 use splitbrain_history::operation::{Capability, OpKind, Reason};
-use splitbrain_record::{Diagnostic, Expect, KnownBug, Purpose, RequiredEvidence, RunId, TestId};
+use splitbrain_record::{
+    Diagnostic, Expect, KnownBug, Obstacle, Purpose, RequiredEvidence, RunId, TestId, Untested,
+};
 use splitbrain_runner::inputs;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::probe::cluster::refusal_of_keys;
@@ -24,8 +26,8 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Settings;
-use splitbrain_targets::description::{Description, Guarantee};
-use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
+use splitbrain_targets::description::{Description, FailoverMode, Guarantee};
+use splitbrain_targets::loading::TargetSpec;
 use splitbrain_workloads::{BankSpec, WorkloadSpec};
 
 use super::exception::Exception;
@@ -56,6 +58,8 @@ pub struct Given {
 pub struct Subject {
     /// One variant per guarantee. There is at least one.
     pub(crate) variants: Vec<Variant>,
+    /// The guarantees that don't hold at the size which the user has fixed.
+    pub(crate) excluded: Vec<Untested>,
     pub(crate) given: Given,
     pub(crate) kinds: KnownTargets,
 }
@@ -99,7 +103,8 @@ impl Subject {
             usage(Diagnostic::new(message, "see docs/reference/search.md"))
         })?;
 
-        let mut subject = Subject { variants: Vec::new(), given, kinds: kinds.clone() };
+        let mut subject =
+            Subject { variants: Vec::new(), excluded: Vec::new(), given, kinds: kinds.clone() };
 
         let mut base = without_schedule(plan);
 
@@ -109,30 +114,30 @@ impl Subject {
             guarantees = exploration.guarantees;
         }
 
-        // A guarantee's settings may only work for its own cluster sizes.
-        let fits = |guarantee: &Guarantee| {
-            guarantee.nodes.is_empty() || guarantee.nodes.contains(&base.target.nodes)
-        };
-        if subject.given.settings.contains("nodes") && guarantees.iter().any(fits) {
-            guarantees.retain(fits);
-        }
-
-        // If the user chose a consistency level, it overrides every guarantee's level. We then only
-        // test the first guarantee, because the later ones would test the same level with weaker
-        // settings.
-        if base.consistency.is_some() {
-            guarantees.truncate(1);
-        }
         if guarantees.is_empty() {
             guarantees.push(Guarantee::default());
         }
 
         for (number, guarantee) in (1..).zip(guarantees) {
             let variant = subject.variant(base.clone(), guarantee, number)?;
+            if let Some(untested) = variant.excluded_size() {
+                subject.excluded.push(untested);
+                continue;
+            }
             match subject.variants.iter_mut().find(|other| other.can_share_runs(&variant)) {
                 Some(other) => other.absorb(variant),
                 None => subject.variants.push(variant),
             }
+        }
+
+        if subject.variants.is_empty() {
+            let nodes = base.target.nodes;
+            return Err(usage(Diagnostic::new(
+                format!("no guarantee of the target holds with `nodes: {nodes}`"),
+                format!(
+                    "choose another size, or add {nodes} to a guarantee's `nodes` under `explore`"
+                ),
+            )));
         }
         Ok(subject)
     }
@@ -184,7 +189,7 @@ impl Subject {
     /// Returns this store with just one of its guarantees, at its usual size.
     pub(crate) fn with_only(&self, variant: &Variant) -> Subject {
         let variant = Variant { sizes: vec![variant.sizes[0]], ..variant.clone() };
-        Subject { variants: vec![variant], given: self.given.clone(), kinds: self.kinds.clone() }
+        Subject { variants: vec![variant], ..self.clone() }
     }
 
     /// Makes `plan` a run of a standard test, with the known bugs that name that test. Every plan already has
@@ -269,8 +274,7 @@ impl Subject {
     }
 
     /// Returns the variant that tests one of the target's guarantees. It is `base` with the
-    /// guarantee's settings, first cluster size and consistency level (unless the user chose a
-    /// level). If the guarantee has no name, we name it after `number`.
+    /// guarantee's settings, first cluster size and consistency level. If the guarantee has no name, we name it after `number`.
     fn variant(
         &self,
         mut base: PlannedRun,
@@ -285,7 +289,11 @@ impl Subject {
         let sizes = self.sizes(base.target.nodes, &guarantee, &description);
         base.target.nodes = sizes[0];
 
-        base.consistency = base.consistency.or(guarantee.consistency);
+        // The user's level is meant for the first guarantee. A later one may have weaker settings.
+        base.consistency = match number {
+            1 => base.consistency.or(guarantee.consistency),
+            _ => guarantee.consistency.or(base.consistency),
+        };
 
         // Counters, locks and logs have no levels to choose from, and are checked at the strongest.
         if !self.given.is_suite {
@@ -329,20 +337,14 @@ impl Subject {
             || !description.has_own_processes()
             || !description.launch.kinds.is_empty()
             || description.is_sharded();
-        if is_fixed {
+        if is_fixed || guarantee.nodes.is_empty() {
             return vec![own];
         }
-        if !guarantee.nodes.is_empty() {
-            return guarantee.nodes.clone();
-        }
 
-        // A target that specifies its size may assume a quorum that is too small for more nodes.
-        // One that names its third node has probably listed them all.
-        let lists_nodes = description.mentions(|name| name.starts_with("n3."));
-        let largest = description.size().or(lists_nodes.then_some(own)).unwrap_or(u16::MAX);
-        let others =
-            [DEFAULT_NODES, 1, 4, 5].into_iter().filter(|size| *size <= largest && *size != own);
-        std::iter::once(own).chain(others).collect()
+        // A target that is `like` another may have chosen one of the inherited sizes.
+        let mut sizes = guarantee.nodes.clone();
+        sizes.sort_by_key(|size| Some(*size) != description.size());
+        sizes
     }
 }
 
@@ -385,6 +387,20 @@ impl Variant {
 
         self.name = format!("{}-and-{}", self.name, other.name);
         self.guarantee.workloads.extend(other.guarantee.workloads);
+    }
+
+    /// Names this guarantee, if it doesn't hold at the size that it would run with.
+    fn excluded_size(&self) -> Option<Untested> {
+        let (listed, nodes) = (&self.guarantee.nodes, self.sizes[0]);
+        let obstacle = Obstacle::Target(format!("it does not hold with `nodes: {nodes}`"));
+        let name = format!("the guarantee {}", self.name);
+        let is_excluded = !listed.is_empty() && !listed.contains(&nodes);
+        is_excluded.then_some(Untested { name, is_partial: false, obstacle })
+    }
+
+    /// Returns whether another node must take over from a lost leader by itself.
+    pub(crate) fn fails_over(&self) -> bool {
+        self.description.admin.failover_mode() == FailoverMode::Automatic
     }
 
     /// Returns why a majority need not accept writes although the store fails over, if the target

@@ -25,7 +25,6 @@ mod schema;
 mod suggest;
 mod syntax;
 mod tree;
-pub mod units;
 pub mod usage;
 mod yaml;
 
@@ -39,6 +38,7 @@ pub use problem::{Path, Problem, Problems, Step};
 pub use schema::Either;
 pub use schema::Schema;
 pub use splitbrain_record::InvalidValue;
+pub use splitbrain_record::{as_text, quantity as units};
 pub use suggest::{nearest, one_of, similar};
 pub use tree::{Node, Repair};
 pub use yaml::write;

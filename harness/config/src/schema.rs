@@ -85,36 +85,6 @@ impl<'s> Forms<'s> {
     }
 }
 
-/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`, and `JsonSchema` with
-/// the given keywords. Error messages suggest the first of the `examples`.
-#[macro_export]
-macro_rules! as_text {
-    ($type:ty, $schema:tt) => {
-        impl serde::Serialize for $type {
-            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(self)
-            }
-        }
-
-        impl<'de> serde::Deserialize<'de> for $type {
-            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let text = <String as serde::Deserialize>::deserialize(deserializer)?;
-                text.parse().map_err($crate::InvalidValue::into_serde)
-            }
-        }
-
-        impl schemars::JsonSchema for $type {
-            fn schema_name() -> std::borrow::Cow<'static, str> {
-                stringify!($type).into()
-            }
-
-            fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-                schemars::json_schema!($schema)
-            }
-        }
-    };
-}
-
 /// The schema for a field that accepts either of two types. Use it with `#[schemars(with =
 /// "...")]`.
 #[derive(JsonSchema)]

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use tar::{Builder, Header};
 
 use super::claim::CLAIM;
+use super::directory::PROGRAMS;
 use super::nofollow::{Access, Dir};
 use super::secret::Scope;
 use super::tree::walk;
@@ -42,7 +43,7 @@ pub fn pack(out: &Path, archive: &File) -> io::Result<Vec<LeftOut>> {
 
     let mut left_out = Vec::new();
     walk(&root, &mut |parent, path, metadata| {
-        if (metadata.dev(), metadata.ino()) == (own.dev(), own.ino()) {
+        if (metadata.dev(), metadata.ino()) == (own.dev(), own.ino()) || path.ends_with(PROGRAMS) {
             return Ok(false);
         }
 

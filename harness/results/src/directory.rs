@@ -49,6 +49,9 @@ pub(crate) const NODES: &str = "nodes";
 /// The subdirectory for the assertion files in a node's directory.
 pub const ASSERTIONS: &str = "assertions";
 
+/// The directory with a copy of each program that has failed. It is left out of archives.
+pub const PROGRAMS: &str = ".programs";
+
 pub(crate) const DATA: &str = "data";
 pub(crate) const SCRATCH: &str = "scratch";
 pub(crate) const IMAGE: &str = "image";

@@ -76,7 +76,7 @@ pub(super) struct Args {
     /// Failover time to assume, instead of measuring it
     #[arg(long, value_name = "TIME")]
     election: Option<Time>,
-    /// Pass even if the `machine`, or a slow or missing `failover`, ruled out some kinds of plan
+    /// Pass even if the `machine` ruled out some kinds of plan
     #[arg(long, value_name = "OBSTACLE", value_delimiter = ',')]
     waive: Vec<Waiver>,
     /// Run one part of the search, to split it across machines: 2/5 is the second of five

@@ -3,13 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value as Json, json};
-use splitbrain_config::{Document, SEE_LIMITS, from_json};
+use serde_json::json;
+use splitbrain_campaign::suite::store;
+use splitbrain_config::{Document, SEE_LIMITS};
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, ExitCode};
 use splitbrain_results::hash::{hexadecimal, sha256};
-use splitbrain_runner::suite::plan::{self, PlannedRun};
-use splitbrain_runner::suite::validate::validate;
+use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{self, Suite, settings};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::installed::Package;
@@ -67,53 +67,13 @@ pub(super) fn random_seed() -> Seed {
     Seed(u64::from(now.timestamp_subsec_nanos()) ^ (now.timestamp() as u64 & 0xffff_ffff))
 }
 
-/// Plans the test whose name is exactly `only`, or by default the first test. A suite without
-/// tests gets one without faults.
+/// Plans the test whose name is exactly `only`, or by default the first test.
 pub(super) fn plan_one(
     suite: &Suite,
     seed: Seed,
     only: Option<&str>,
 ) -> Result<PlannedRun, Failure> {
-    let kinds = splitbrain_targets::kinds()?;
-    if suite.tests.is_empty()
-        && let Some(baseline) = suite.baseline()
-    {
-        return plan_one(&Suite { tests: vec![baseline], ..suite.clone() }, seed, only);
-    }
-    if suite.tests.is_empty() {
-        let suite = with_first_workload(|workload| with_one_test(suite, &workload, &kinds))?;
-        return plan_one(&suite, seed, only);
-    }
-
-    let runs = plan::expand(suite, &kinds, seed, None).map_err(Failure::usage)?;
-    if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name() == only)) {
-        return Ok(run.clone());
-    }
-
-    let names: Vec<String> = runs.iter().map(PlannedRun::name).collect();
-    Err(Failure::usage(Diagnostic::new(
-        format!("--only: the suite {} has no test \"{}\"", suite.suite, only.unwrap_or_default()),
-        format!("expected one of {}", names.join(", ")),
-    )))
-}
-
-/// Returns the first suite that `build` can make with a basic workload, trying registers first.
-pub(super) fn with_first_workload(
-    build: impl Fn(Json) -> Result<Suite, Failure>,
-) -> Result<Suite, Failure> {
-    build(json!({ "register": { "compare-and-sets": 0 } })).or_else(|register_failure| {
-        let others = ["set", "append", "counter", "log", "queue", "lock", "bank"];
-        others.into_iter().find_map(|name| build(json!(name)).ok()).ok_or(register_failure)
-    })
-}
-
-fn with_one_test(suite: &Suite, workload: &Json, kinds: &KnownTargets) -> Result<Suite, Failure> {
-    let test = from_json(&json!({ "name": "nothing-breaks", "workload": workload }))
-        .expect("this is a test");
-    let suite = Suite { tests: vec![test], ..suite.clone() };
-
-    let Some(problem) = validate(&suite, kinds).into_iter().next() else { return Ok(suite) };
-    Err(Failure::usage(Diagnostic::new(problem.message, problem.help.unwrap_or(problem.label))))
+    Ok(store::plan_one(suite, seed, only, &splitbrain_targets::kinds()?)?)
 }
 
 /// Loads a target or a suite. A target takes precedence over a shipped suite with the same name.

@@ -1,19 +1,20 @@
 //! Loads the store that a search tests. The user can give a target name, a target file, or a test
 //! in a suite.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 use splitbrain_campaign::standard::StandardSuite;
 use splitbrain_campaign::subject::{Given, Subject};
+use splitbrain_campaign::suite::store::{
+    add_upgrade, for_standard_suite, names, with_first_workload,
+};
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::{self, Run, Suite};
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::loading::DEFAULT_NODES;
 
 use super::failure::Failure;
 use super::sources;
@@ -66,17 +67,7 @@ impl UpgradeArgs {
     }
 
     pub(super) fn apply(&self, mut subject: Subject) -> Result<Subject, Failure> {
-        if self.is_given() {
-            let old = self
-                .upgrade_from
-                .iter()
-                .map(|setting| (setting.name().to_string(), setting.value()));
-            subject.upgrade_from(&old.collect(), self.rollback).map_err(
-                |Diagnostic { message, help }| {
-                    Failure::usage(Diagnostic::new(format!("--upgrade-from: {message}"), help))
-                },
-            )?;
-        }
+        add_upgrade(&mut subject, &self.upgrade_from, self.rollback)?;
         Ok(subject)
     }
 }
@@ -152,42 +143,6 @@ impl SubjectArgs {
     }
 }
 
-/// Returns the store that a suite's standard tests run on. The suite must already have the
-/// settings in `set`.
-pub(super) fn for_standard_suite(
-    suite: &Suite,
-    set: &[Assignment],
-    kinds: &KnownTargets,
-) -> Result<Subject, Failure> {
-    let mut settings = names(set);
-    let skip = suite.skip.clone();
-    let (known, accepts_bugs) = (suite.known.clone(), suite.accept_bugs);
-
-    // The user's commands are the only way to test an application or an embedded database.
-    let with_commands = suite.tests.first().filter(|first| first.workload.is_commands());
-    if let Some(test) = suite.baseline().or(with_commands.cloned()) {
-        let plan = sources::plan_one(&Suite { tests: vec![test], ..suite.clone() }, Seed(0), None)?;
-        return Ok(Subject::new(
-            plan,
-            Given { is_suite: true, settings, skip, known, accepts_bugs },
-            kinds,
-        )?);
-    }
-
-    let Some(target) = &suite.target else {
-        let message = format!("the suite `{}` has no target for the standard tests", suite.suite);
-        return Err(Failure::usage(Diagnostic::new(message, "add `target` at its top level")));
-    };
-    settings.extend(target.all_settings().into_keys());
-    let usual_size = kinds.get(&target.kind).and_then(|kind| kind.size()).unwrap_or(DEFAULT_NODES);
-    if target.nodes != usual_size {
-        settings.insert("nodes".to_string());
-    }
-
-    let plan = sources::plan_one(&Suite { tests: Vec::new(), ..suite.clone() }, Seed(0), None)?;
-    Ok(Subject::new(plan, Given { is_suite: false, settings, skip, known, accepts_bugs }, kinds)?)
-}
-
 /// Returns `suite` with its standard tests written out, if it has any.
 pub(super) fn with_standard_tests(suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
     if !suite.has_standard_tests() {
@@ -212,10 +167,6 @@ pub(super) fn with_standard_tests(suite: Suite, kinds: &KnownTargets) -> Result<
     })
 }
 
-fn names(set: &[Assignment]) -> BTreeSet<String> {
-    set.iter().map(|assignment| assignment.name().to_string()).collect()
-}
-
 /// Returns a suite with a single test built from the keys in `run`. We use the first workload that
 /// the target supports after `adapt`, trying registers first.
 pub(super) fn suite_with_any_workload(
@@ -224,9 +175,7 @@ pub(super) fn suite_with_any_workload(
     kinds: &KnownTargets,
     adapt: &dyn Fn(Suite) -> Result<Suite, Failure>,
 ) -> Result<Suite, Failure> {
-    sources::with_first_workload(|workload| {
-        suite_with_workload(name, run, workload, kinds).and_then(adapt)
-    })
+    with_first_workload(|workload| suite_with_workload(name, run, workload, kinds).and_then(adapt))
 }
 
 /// Returns a validated suite with a single test, built from the keys in `run` and this workload.

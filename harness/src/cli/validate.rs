@@ -11,7 +11,8 @@ use splitbrain_runner::run::not_applicable;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::loading::standalone;
+use splitbrain_targets::description::Description;
+use splitbrain_targets::loading::{TargetSpec, standalone};
 
 use super::failure::{CommandResult, Failure};
 use super::screen::print;
@@ -66,7 +67,10 @@ pub(super) fn main(args: &Args) -> CommandResult {
 impl ValidationReport {
     fn add_description(&mut self, path: &Path, text: &str, kinds: &KnownTargets) {
         match standalone::parse(path, text, kinds) {
-            Ok(_) => self.lines.push_str(&format!("ok: {}, a target\n", path.display())),
+            Ok(target) => match check_exploration(path, &target, kinds) {
+                Ok(()) => self.lines.push_str(&format!("ok: {}, a target\n", path.display())),
+                Err(failure) => self.errors.push(failure.text),
+            },
             Err(error) => self.errors.push(error.render(style::stderr_color())),
         }
     }
@@ -109,6 +113,19 @@ impl ValidationReport {
         }
         Ok(())
     }
+}
+
+/// Plans a target's standard suite, if the target says anything about it.
+fn check_exploration(
+    path: &Path,
+    target: &TargetSpec,
+    kinds: &KnownTargets,
+) -> Result<(), Failure> {
+    let has_tests = |it: &Description| it.has_client() && it.general.explore != Default::default();
+    if target.kind_in(kinds).is_some_and(has_tests) {
+        subject::with_standard_tests(sources::load_store(path, kinds)?.suite, kinds)?;
+    }
+    Ok(())
 }
 
 /// Names the checks that do not apply to a test, each with the reason.

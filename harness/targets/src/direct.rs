@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use splitbrain_history::operation::{Key, NodeId, Outcome};
+use splitbrain_history::operation::{Key, NodeId, Outcome, Reason};
 use splitbrain_results::secret;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -19,6 +19,7 @@ use super::request_error::RequestError::{self, Permanent, Transient};
 use super::resolved::Target;
 use super::template;
 use super::topology::Topology;
+use crate::client::CallMistake;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
@@ -119,20 +120,23 @@ impl Target {
         Err(if is_closed { not_listening(server.address) } else { error_for(&outcome, limit) })
     }
 
-    /// Compares the target's gRPC calls with the services that a node reports. A permanent error is a
-    /// mistake in the target.
-    pub async fn check_calls(&self, topology: &Topology) -> Result<(), RequestError> {
+    /// Compares the target's gRPC calls with the services that a node reports. Returns `None` if
+    /// the node can't say yet.
+    pub async fn check_calls(&self, topology: &Topology) -> Option<Result<(), CallMistake>> {
         let description = self.description();
         if description.requests().iter().all(|(_, request)| request.call.is_none()) {
-            return Ok(());
+            return Some(Ok(()));
         }
 
         let node = self.initial_nodes().find(|node| self.has_clients(*node));
         let server = self.server(topology, node.unwrap_or(topology.first()));
         let limit = description.timeouts().command;
         let schema = self.direct_connections.schema(server, limit).await;
-        let checked = schema.map_err(|outcome| error_for(&outcome, limit))?.check(description);
-        checked.map_err(|mistake| Permanent(format!("{mistake:#}")))
+        match schema.map_err(|outcome| error_for(&outcome, limit)) {
+            Ok(schema) => Some(schema.check(description)),
+            Err(Permanent(why)) => Some(Err(CallMistake::new("proto", why))),
+            Err(_) => None,
+        }
     }
 
     fn server<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Server<'a> {
@@ -147,7 +151,7 @@ fn error_for(outcome: &Outcome, limit: Duration) -> RequestError {
         unreachable!("it is an error")
     };
     let why = advice::for_outcome(outcome).unwrap_or_else(|| match reason.code() {
-        "timeout" => format!("no response within {} ms", limit.as_millis()),
+        Reason::TIMEOUT => format!("no response within {} ms", limit.as_millis()),
         "connection-lost" => "the connection was closed without a response".to_string(),
         "invalid-url-or-header" => "its URL or one of its headers is not valid".to_string(),
         _ => reason.to_string(),

@@ -27,6 +27,15 @@ fn a_step_that_misses_is_tried_again_after_the_others() {
 }
 
 #[test]
+fn a_test_lasts_until_its_last_step_has_ended() {
+    Toy::new()
+        .flaw("slow-recovery=1")
+        .run("evidence: any-fault")
+        .run("steps: [{ repeat: 3, faults: [kill: { node: n1, at: 500ms, for: 100ms }] }]")
+        .ends(PASS, &["3 faults"]);
+}
+
+#[test]
 fn the_first_step_waits_for_an_acknowledged_write() {
     let kill = "{ faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }] }";
     let directory = tempfile::tempdir().unwrap();

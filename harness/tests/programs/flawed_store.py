@@ -4,7 +4,8 @@ usage: flawed_store.py LISTEN DATA FLAWS_FILE
 
 After a restart, `locked-key` refuses writes to the register r0, `dead` refuses every request, `crash` exits,
 `says` exits with the text in the file `words`, and `panic` loses a thread and then refuses every request.
-`outside` keeps an encoded log in the working directory. Its status always claims to lead term 2.
+`forgetful` starts without its data. `outside` keeps an encoded log in the working directory. Its status
+always claims to lead term 2.
 """
 
 import base64
@@ -28,7 +29,7 @@ if "panic" in ACTIVE:
     print("thread 'apply' panicked at src/log.rs:7:1:\nno entry 17", file=sys.stderr, flush=True)
 
 values: dict[str, str] = {}
-for line in LOG.read_bytes().splitlines() if LOG.exists() else []:
+for line in LOG.read_bytes().splitlines() if LOG.exists() and "forgetful" not in FLAWS else []:
     values.update(json.loads(base64.b64decode(line)))
 
 lock = threading.Lock()

@@ -329,6 +329,9 @@ def replicate():
             # stuck-replica: stops applying entries.
             if "stuck-replica" in FLAWS and len(log) > HEALTHY_WRITES:
                 entries = []
+            # deaf-after-pause: applies nothing from a pause until its next start.
+            if "deaf-after-pause" in FLAWS and requests["deaf"]:
+                entries = []
             with lock:
                 for key, value in entries:
                     commit(key, value)
@@ -480,6 +483,8 @@ if "exit-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: threading.Timer(0.5, end, [FLAWS["exit-after-pause"]]).start())
 if "hangs-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: requests.update(["resumed"]))
+if "deaf-after-pause" in FLAWS:
+    signal.signal(signal.SIGCONT, lambda *_: requests.update(["deaf"]))
 # panic-after-pause: crashes when it is resumed.
 if "panic-after-pause" in FLAWS:
     signal.signal(signal.SIGCONT, lambda *_: panic("the lease has expired"))

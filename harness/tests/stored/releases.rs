@@ -17,7 +17,7 @@ use crate::support::program::{self, ends};
 const USAGE: i32 = 2;
 
 /// The builds whose results open whole.
-const MIGRATED: [&str; 3] = ["3501ad18", "a55084f0", "c61c4563"];
+const MIGRATED: [&str; 4] = ["3501ad18", "a55084f0", "c61c4563", "45c76290"];
 
 /// The builds whose summaries are too old to migrate.
 const EARLY: [&str; 3] = ["d45eacf", "2db3b3c6", "7c95cac4"];
@@ -102,8 +102,9 @@ fn migrated_results_keep_their_contents() {
 
 #[test]
 fn merged_parts_open_like_new_results_and_never_mix_with_other_builds() {
-    let [older, newer, released] = MIGRATED.map(unpack);
-    for results in [&older, &newer, &released] {
+    let all = MIGRATED.map(unpack);
+    let [older, newer, ..] = &all;
+    for results in &all {
         ends(results.path(), "merge part-1 part-2", PASS, &["2 tests passed"]);
         ends(
             results.path(),
@@ -118,7 +119,7 @@ fn merged_parts_open_like_new_results_and_never_mix_with_other_builds() {
     ends(older.path(), &mixed, USAGE, &["did not test the same thing"]);
 
     edit(&older.path().join("part-2/summary.json"), r#""binary": ""#, r#""binary": "0"#);
-    ends(older.path(), "merge part-1 part-2", USAGE, &["the program of store"]);
+    ends(older.path(), "merge part-1 part-2", USAGE, &["the file program differs"]);
 }
 
 #[test]
@@ -243,7 +244,7 @@ fn results_from_a_newer_release_are_refused() {
 
 #[test]
 fn the_built_in_store_opens_its_snapshot_and_its_log() {
-    for commit in ["a55084f0", "c61c4563"] {
+    for commit in ["a55084f0", "c61c4563", "45c76290"] {
         let results = unpack(commit);
         let arguments = ["node", "--id", "n1", "--data-dir", "data", "--replay-to", "end"];
         let (code, printed, errors) = program::run(results.path(), &arguments);

@@ -41,6 +41,19 @@ fn a_target_s_bug_fails_until_it_is_accepted_and_then_verifies_nothing() {
 }
 
 #[test]
+#[ignore = "long"]
+fn no_entry_lets_the_standard_suite_pass_a_store_that_keeps_nothing() {
+    let project = Project::new("forgetful", "known: [{ symptoms: lost-write, issue: all }]", KILL);
+    project.ends("run kv.yaml --only kill", UNDECIDED, &["tolerates the loss of every write"]);
+}
+
+#[test]
+fn validate_refuses_a_target_that_varies_no_setting() {
+    let project = Project::new("", "explore: { vary: { mdoe: [a, b] } }", KILL);
+    project.ends("validate kv.yaml", USAGE, &["no setting `mdoe`"]);
+}
+
+#[test]
 fn like_inherits_no_tolerance() {
     let project = Project::new("crash", &format!("known: {KNOWN_CRASH}"), KILL);
     let suite = project.read("suite.yaml").replace("kv.yaml", "{ like: kv.yaml }");

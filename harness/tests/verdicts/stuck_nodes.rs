@@ -39,6 +39,17 @@ fn the_next_step_does_not_cure_a_stuck_node() {
 }
 
 #[test]
+fn the_next_step_does_not_cure_a_replica_that_serves_but_applies_nothing() {
+    let kill = "{ kill: { node: n2, at: 500ms, for: 100ms } }";
+    Toy::new()
+        .nodes(2)
+        .flaw("deaf-after-pause")
+        .target("timeouts: { settle: 2s }")
+        .run(&format!("steps: [{{ faults: [{PAUSE}] }}, {{ faults: [{kill}] }}]"))
+        .ends(FAIL, &["diverge"]);
+}
+
+#[test]
 #[ignore = "long"]
 fn the_steps_that_a_known_hang_prevents_are_listed() {
     paused_and_then_killed()

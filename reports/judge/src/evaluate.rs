@@ -16,7 +16,7 @@ use crate::applicable::not_applicable;
 use crate::checks::effect::measured_faults;
 use crate::checks::{
     assertions, audit, built_in, checkers, command_evidence, commands, completed, evidence, gates,
-    instruments, invariants, prediction, progress, recovery, serving, user_checks,
+    instruments, invariants, membership, prediction, progress, recovery, serving, user_checks,
 };
 use crate::facts::Facts;
 use crate::findings::{describe, known};
@@ -110,12 +110,18 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
     let known_bugs = known::appearances(&findings, &context);
     let remarks = remarks::all(&run, &judgements);
-    let panics = remarks::panics(&run);
-    let measured = RunRecord { remarks, incidents, known_bugs, ..record_measurements(run) };
+    let (quotes, has_hidden_exit) = (remarks::quotes(&run), remarks::has_hidden_exit(&run));
+    let measured = RunRecord {
+        remarks,
+        quotes,
+        has_hidden_exit,
+        incidents,
+        known_bugs,
+        ..record_measurements(run)
+    };
     let checked = RunRecord { checks, findings, verdict, judgements, recheck, ..measured };
     let mut record = fold::decided(excuses::apply_alone(checked));
 
-    record.remarks.extend(panics);
     if record.result == RunResult::Fail && verdict == Verdict::Fail {
         record.levels = describe_levels(history, &record.judgements);
     }
@@ -150,6 +156,7 @@ fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
 
     let mut checks = invariants::gates(run);
     checks.extend(built_in::gates(run));
+    checks.extend(membership::gate(run));
     checks.extend(run.setup.gates.iter().map(|gate| gates::check(gate, run, judgements)));
     checks.extend(progress::gate(run));
     if run.has_history() {

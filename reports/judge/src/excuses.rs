@@ -13,7 +13,7 @@ use splitbrain_record::{
     Provocation, Purpose, RunRecord, Symptom,
 };
 
-use crate::checks::schedule::may_follow;
+use crate::checks::schedule::{may_follow, without_missed_attempts};
 use crate::findings::consequences::{explains, follows_from_canary};
 use crate::findings::describe::breaks;
 use crate::measure::END;
@@ -203,7 +203,10 @@ fn is_refused_by_control(check: &Check, scene: &Scene<'_>) -> bool {
 fn is_spoiled_by_known_bug(check: &Check, scene: &Scene<'_>) -> bool {
     let is_spoiled_by = |cause: &Finding| match cause.symptom.anomaly() {
         Some(LostWrite) if check.name == Durability => true,
+        // The next step waits until every replica has a new write.
+        Some(Divergence) if check.name == WaitsMet => true,
         Some(LostWrite | Divergence) => compares_replicas(check),
+        _ if check.name == FaultsTookEffect && has_missed_elsewhere(cause, scene.run) => false,
         // The later faults may have found no node to hit.
         _ => {
             cause.outage.is_some()
@@ -212,6 +215,17 @@ fn is_spoiled_by_known_bug(check: &Check, scene: &Scene<'_>) -> bool {
         }
     };
     is_up_to_the_store(check) && scene.known().any(is_spoiled_by)
+}
+
+/// Returns whether a later fault had no effect on other nodes than those that a passing outage took down.
+fn has_missed_elsewhere(cause: &Finding, run: &RunRecord) -> bool {
+    let has_missed = |fault: &FaultRecord| {
+        !fault.took_effect()
+            && fault.began().is_some_and(|began| began > appeared(cause, run))
+            && !fault.victims.iter().any(|node| cause.nodes.contains(node))
+    };
+    cause.outage == Some(Outage::Temporary)
+        && without_missed_attempts(&run.faults).iter().any(has_missed)
 }
 
 /// Returns when a finding's outage began. A stall is only proven later, so we take the last heal.

@@ -200,9 +200,7 @@ impl<'a> Facts<'a> {
     fn note_exit(&mut self, node: NodeId, at: Micros, status: &'a str, cause: ExitCause) {
         match cause {
             ExitCause::Crash => {
-                let when =
-                    if self.is_restarted { " after the final restart of all nodes" } else { "" };
-                self.note_fatal_exit(node, at, format!("{node} {status}{when}"));
+                self.note_fatal_exit(node, at, format!("{node} {status}"));
                 self.down.insert(node);
             }
             ExitCause::Environment => {
@@ -221,9 +219,10 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn note_fatal_exit(&mut self, node: NodeId, at: Micros, what: String) {
+    fn note_fatal_exit(&mut self, node: NodeId, at: Micros, how: String) {
         let start = self.starts.get(&node).copied();
-        self.note_crash(Crash { node, start, at, sign: Sign::Exit(what) });
+        let sign = Sign::Exit { how, is_after_restart: self.is_restarted };
+        self.note_crash(Crash { node, start, at, sign });
     }
 
     fn note_worker(&mut self, node: NodeId, at: Micros, exit: &WorkerExit) {

@@ -44,6 +44,6 @@ pub use evaluate::{Evaluation, MissingSetup, evaluate, without_files};
 pub use header::final_header;
 pub use overload::was_overloaded;
 pub use recheck::recheck;
-pub use remarks::{HIDDEN_EXIT, quotes_the_store};
+pub use remarks::{HIDDEN_EXIT, notes};
 pub use suite::{conclude, conclude_run, stands, superseded, worst};
 pub use workloads::with_workloads;

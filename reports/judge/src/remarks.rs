@@ -14,7 +14,7 @@ use splitbrain_record::{
     CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, Provocation, Window, WorkerExit,
     units,
 };
-use splitbrain_record::{FaultEnding, Finding};
+use splitbrain_record::{FaultEnding, Finding, RunRecord};
 
 use crate::facts::Facts;
 use crate::findings::crashes::{Crash, Sign};
@@ -48,8 +48,6 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
             "{node} did not shut down in time, so it was not restarted; if it is only slow, raise `timeouts.stop`"
         )
     }));
-    remarks.extend(safe_stops(run));
-    remarks.extend(hidden_exit(run));
     remarks.extend(unfinished_test(run));
     remarks.extend(extension(run));
     remarks
@@ -59,19 +57,22 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
 pub const HIDDEN_EXIT: &str = "a node's child process exited, and Linux before 6.15 hides whether it \
                                crashed; add to `crash` what the store logs when a child dies";
 
-fn hidden_exit(run: &Facts<'_>) -> Option<String> {
+pub(crate) fn has_hidden_exit(run: &Facts<'_>) -> bool {
     let mut events = run.events.iter().map(|record| &record.event);
     let is_hidden =
         events.any(|event| matches!(event, Event::WorkerExited { exit: WorkerExit::Hidden, .. }));
-    (is_hidden && !run.setup.has_crash_strings).then(|| HIDDEN_EXIT.to_string())
+    is_hidden && !run.setup.has_crash_strings
 }
 
-const AFTER_DISK_ERROR: &str = "after a disk error, and was restarted";
-const THREAD_FAILED: &str = "a thread on ";
+/// Returns every kind of remark on a judged run.
+pub fn notes(run: &RunRecord) -> Vec<String> {
+    let hidden_exit = run.has_hidden_exit.then(|| HIDDEN_EXIT.to_string());
+    run.remarks.iter().chain(&run.quotes).cloned().chain(hidden_exit).collect()
+}
 
-/// Returns whether a remark quotes a safe stop or a panic, which a user must see even after a pass.
-pub fn quotes_the_store(remark: &str) -> bool {
-    remark.contains(AFTER_DISK_ERROR) || remark.starts_with(THREAD_FAILED) || remark == PANIC_ADVICE
+/// Returns the remarks that quote a safe stop or a panic.
+pub(crate) fn quotes(run: &Facts<'_>) -> Vec<String> {
+    [safe_stops(run), panics(run)].concat()
 }
 
 const PANIC_ADVICE: &str = "if such a line always means a bug, add a part of it to the target, as in \
@@ -79,7 +80,7 @@ const PANIC_ADVICE: &str = "if such a line always means a bug, add a part of it 
 
 /// Quotes the distinct panics that the nodes' runtimes reported, and that are neither a finding nor a safe
 /// stop. Beside a failure, a thread that has died is often its cause.
-pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
+fn panics(run: &Facts<'_>) -> Vec<String> {
     const QUOTED_MAX: usize = 8;
     /// ECONNRESET and EPIPE, which our own clients and faults cause in any server.
     const CLOSED_CONNECTION: [&str; 2] = ["Connection reset by peer", "Broken pipe"];
@@ -95,7 +96,7 @@ pub(crate) fn panics(run: &Facts<'_>) -> Vec<String> {
         Sign::Log { line, .. }
             if !is_told(line) && template(line).is_some_and(|new| templates.insert(new)) =>
         {
-            Some(format!("{THREAD_FAILED}{} failed with \"{line}\"", crash.node))
+            Some(format!("a thread on {} failed with \"{line}\"", crash.node))
         }
         _ => None,
     });
@@ -125,8 +126,12 @@ fn safe_stops(run: &Facts<'_>) -> Vec<String> {
     let stops = run.events.iter().filter_map(|record| {
         let Event::SafeStop { node, how, line } = &record.event else { return None };
         let logged = line.as_ref().map(|line| format!("; it logged \"{line}\""));
-        seen.insert((how, line.as_deref().and_then(template)))
-            .then(|| format!("{node} {how} {AFTER_DISK_ERROR}{}", logged.unwrap_or_default()))
+        seen.insert((how, line.as_deref().and_then(template))).then(|| {
+            format!(
+                "{node} {how} after a disk error, and was restarted{}",
+                logged.unwrap_or_default()
+            )
+        })
     });
     stops.collect()
 }

@@ -5,7 +5,8 @@
 //! 1. Any failed run fails the suite, regardless of what other runs or later attempts showed.
 //! 2. Each goal needs a run that passed, and has verified what the goal needs. Only a run's last attempt
 //!    can meet a goal.
-//! 3. A test that a known bug kept from verifying anything needs another test in its place.
+//! 3. A test that a known bug kept from verifying anything needs another test in its place. Known losses
+//!    must leave the standard suite some write to verify.
 //! 4. Each required assertion must have held in some run.
 //! 5. Anything we couldn't evaluate is unknown, and rules out a pass.
 //! 6. A proof's goal needs the answer *fixed*. Its old build is meant to fail.
@@ -48,6 +49,11 @@ pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
     objections.extend(unmet_goals(&suite.plan, &runs));
     objections.extend(tests_not_started(&suite));
     objections.extend(unverified_test(&suite));
+    if verification::tolerates_total_loss(&suite) {
+        let why =
+            "`known` tolerates the loss of every write, so no test verified durability".into();
+        objections.push(Objection { result: RunResult::Undecided, why });
+    }
 
     // A run that ended early, or never took place, might have reached a required assertion.
     if objections.is_empty() {

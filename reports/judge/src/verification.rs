@@ -3,8 +3,9 @@
 //! For example, suppose a known crash takes the store down in `torn-writes`, before the final reads. The
 //! suite can still pass if `power-failure` read its data back, but not if only `kill` did.
 
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_record::{
-    CheckName, FaultKind, Purpose, RunRecord, RunResult, Store, SuiteRecord, Verified,
+    CheckName, FaultKind, Outcome, Purpose, RunRecord, RunResult, Store, SuiteRecord, Verified,
 };
 
 /// Returns whether a known bug kept a run from verifying the store's data.
@@ -33,6 +34,30 @@ pub fn missing_voucher(run: &RunRecord, suite: &SuiteRecord) -> Option<String> {
         Some(kind) => Some(format!("no other test verified the data under the fault `{kind}`")),
         None => vouchers.is_empty().then(|| "no other test verified the data".to_string()),
     }
+}
+
+/// Returns whether known losses left a guarantee's standard tests without any write that survived a restart.
+pub(crate) fn tolerates_total_loss(suite: &SuiteRecord) -> bool {
+    let was_restarted = |run: &&RunRecord| {
+        let durable = run.check(&CheckName::Durable);
+        durable.is_some_and(|check| !matches!(check.outcome, Outcome::NotApplicable(_)))
+    };
+    let has_known_loss = |run: &RunRecord| {
+        let mut known = run.findings.iter().filter(|finding| finding.bug.is_some());
+        known.any(|finding| finding.symptom.anomaly() == Some(AnomalyKind::LostWrite))
+    };
+    let has_kept_writes = |run: &RunRecord| {
+        let mut counts = run.judgements.iter().filter_map(Judgement::verified_writes);
+        counts.any(|writes| writes.verified > 0)
+    };
+
+    suite.plan.standard.iter().any(|scope| {
+        let is_own =
+            |run: &&RunRecord| run.id.test.is_standard && run.id.test.guarantee == scope.guarantee;
+        let own = suite.runs.iter().filter(is_own).flat_map(RunRecord::workloads);
+        let own: Vec<&RunRecord> = own.filter(was_restarted).collect();
+        own.iter().any(|run| has_known_loss(run)) && !own.iter().any(|run| has_kept_writes(run))
+    })
 }
 
 /// Returns what other tests must verify in place of an unverified run.

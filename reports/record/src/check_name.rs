@@ -70,6 +70,8 @@ check_names! {
         Progress "progress",
         /// The healed cluster serves as it did before the faults.
         Serving "serving",
+        /// No acknowledged change of the members is undone.
+        Membership "membership",
         /// A canary's anomaly follows a fault.
         CausedByFault "caused-by-fault",
         /// No known bug appeared after its `until`.

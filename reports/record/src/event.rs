@@ -188,6 +188,8 @@ pub enum Event {
     Backup(Backup),
     /// A node has joined or left the cluster, whose members are now these.
     Members(Vec<NodeId>),
+    /// The voters that the leader lists between faults, once the members have changed.
+    Voters(Vec<NodeId>),
     /// All load operations have ended.
     LoadEnded {
         /// The number of arrivals that timed out waiting for a free client.

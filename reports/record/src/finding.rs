@@ -45,6 +45,12 @@ pub struct Finding {
     pub rests_on: Option<String>,
     /// The text that tells it from other findings with its symptom, such as a crash's last words.
     pub message: Option<String>,
+    /// For a crash, the first process that exited and its status, as in `n1 exit code 2`.
+    pub exit: Option<String>,
+    /// For a crash that gave no reason, the last line in its log.
+    pub last_line: Option<String>,
+    /// For a loss, the longest time between a lost write's acknowledgement and a fault that can explain it.
+    pub reach: Option<Micros>,
     /// For a crash, the innermost frames in the store's own code.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub frames: Vec<String>,
@@ -75,6 +81,9 @@ impl Finding {
             is_lost_delete: false,
             rests_on: None,
             message: None,
+            exit: None,
+            last_line: None,
+            reach: None,
             frames: Vec::new(),
             outage: None,
             provocation: None,

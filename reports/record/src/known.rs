@@ -3,7 +3,7 @@
 //! ```yaml
 //! known:
 //!   - { symptoms: stale-read, issue: "https://example.org/7", until: 2027-03-01 }
-//!   - { symptoms: lost-write, under: [disk-torn], issue: "https://example.org/8" }
+//!   - { symptoms: lost-write, under: [disk-torn], within: 1s, issue: "https://example.org/8" }
 //!   - { symptoms: no-crash, log: bad snapshot, tests: [catch-up], issue: "https://example.org/9" }
 //! ```
 
@@ -19,6 +19,7 @@ use serde_with::skip_serializing_none;
 use splitbrain_history::InvalidValue;
 use splitbrain_history::verdict::AnomalyKind;
 
+use super::quantity::Time;
 use super::{
     CheckName, Day, FaultClass, FaultKind, FaultRecord, Invariant, Metric, Symptom, Versions,
 };
@@ -37,6 +38,8 @@ pub struct KnownBug {
     /// `network`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub under: BTreeSet<FaultName>,
+    /// For `lost-write`: only the writes that were acknowledged during a fault, or within this time of one.
+    pub within: Option<Time>,
     /// The tests in which the bug is tolerated; by default all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<String>,
@@ -95,6 +98,9 @@ impl fmt::Display for KnownBug {
         write!(f, "{{ symptoms: {}", yaml_list(&self.symptoms))?;
         if !self.under.is_empty() {
             write!(f, ", under: {}", yaml_list(&self.under))?;
+        }
+        if let Some(within) = self.within {
+            write!(f, ", within: {within}")?;
         }
         if !self.tests.is_empty() {
             write!(f, ", tests: {}", yaml_list(&self.tests))?;

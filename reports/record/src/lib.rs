@@ -26,6 +26,36 @@ macro_rules! serde_as_string {
     };
 }
 
+/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`, and `JsonSchema` with
+/// the given keywords. Error messages suggest the first of the `examples`.
+#[macro_export]
+macro_rules! as_text {
+    ($type:ty, $schema:tt) => {
+        impl serde::Serialize for $type {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $type {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let text = <String as serde::Deserialize>::deserialize(deserializer)?;
+                text.parse().map_err($crate::InvalidValue::into_serde)
+            }
+        }
+
+        impl schemars::JsonSchema for $type {
+            fn schema_name() -> std::borrow::Cow<'static, str> {
+                stringify!($type).into()
+            }
+
+            fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                schemars::json_schema!($schema)
+            }
+        }
+    };
+}
+
 mod assertion;
 mod bypass;
 mod check;
@@ -37,6 +67,7 @@ mod criteria;
 mod database;
 mod diagnostic;
 mod dimension;
+mod draw;
 mod event;
 mod exchange;
 mod excuse;
@@ -56,6 +87,7 @@ pub mod migrate;
 mod network;
 mod obstacle;
 pub mod page;
+pub mod quantity;
 mod resources;
 mod run;
 mod run_id;
@@ -85,6 +117,7 @@ pub use criteria::*;
 pub use database::*;
 pub use diagnostic::{Diagnostic, Diagnostics};
 pub use dimension::Dimension;
+pub use draw::*;
 pub use event::*;
 pub use exchange::*;
 pub use excuse::Excuse;
@@ -116,10 +149,10 @@ pub use versions::*;
 pub use window::Window;
 
 /// The version of `summary.json` that this build writes.
-pub const SCHEMA_VERSION: u32 = 7;
+pub const SCHEMA_VERSION: u32 = 8;
 
 /// The version of `events.jsonl` that this build writes.
-pub const EVENTS_VERSION: u32 = 7;
+pub const EVENTS_VERSION: u32 = 8;
 
 /// The version of `campaign.jsonl` that this build writes.
-pub const CAMPAIGN_VERSION: u32 = 11;
+pub const CAMPAIGN_VERSION: u32 = 12;

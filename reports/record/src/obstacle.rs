@@ -43,12 +43,14 @@ impl Obstacle {
         why
     }
 
-    /// Returns what the user must waive in order to get a pass.
-    pub fn waiver(&self) -> Option<Waiver> {
+    /// Returns the exit reason, if this obstacle prevents a pass in spite of what the user has `waived`.
+    pub fn objection(&self, waived: &[Waiver]) -> Option<&'static str> {
         match self {
-            Obstacle::Machine(_) => Some(Waiver::Machine),
-            Obstacle::Failover(_) => Some(Waiver::Failover),
-            Obstacle::Target(_) | Obstacle::NotApplicable(_) => None,
+            Obstacle::Machine(_) if !waived.contains(&Waiver::Machine) => {
+                Some("this machine cannot test some faults; `--waive machine` accepts that")
+            }
+            Obstacle::Failover(_) => Some("a failover that the store owes was missing or too slow"),
+            Obstacle::Machine(_) | Obstacle::Target(_) | Obstacle::NotApplicable(_) => None,
         }
     }
 }
@@ -59,22 +61,6 @@ impl Obstacle {
 pub enum Waiver {
     /// See [`Obstacle::Machine`].
     Machine,
-    /// See [`Obstacle::Failover`].
-    Failover,
-}
-
-impl Waiver {
-    /// Returns the exit reason for a command that needs this waiver but doesn't have it.
-    pub fn request(self) -> &'static str {
-        match self {
-            Waiver::Machine => {
-                "this machine cannot test some faults; `--waive machine` accepts that"
-            }
-            Waiver::Failover => {
-                "the failover was missing or too slow; `--waive failover` accepts that"
-            }
-        }
-    }
 }
 
 impl FromStr for Waiver {
@@ -83,8 +69,8 @@ impl FromStr for Waiver {
     fn from_str(text: &str) -> Result<Waiver, Self::Err> {
         match text {
             "machine" => Ok(Waiver::Machine),
-            "failover" => Ok(Waiver::Failover),
-            _ => Err("expected `machine` or `failover`"),
+            "failover" => Err("add `failover: operator` or `failover: none` to the target instead"),
+            _ => Err("expected `machine`"),
         }
     }
 }

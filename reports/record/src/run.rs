@@ -15,9 +15,9 @@ use splitbrain_history::operation::{Key, NodeId, OpKind, Reason};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
-    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, Expect, FaultClass,
-    FaultRecord, Finding, Incident, Interval, Leaders, LoadedFile, Purpose, RequiredEvidence,
-    Resources, RunId, RunRole, RunSetup, Symptom, TargetRecord, UserCheckRecord,
+    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, Draw, Expect,
+    FaultClass, FaultRecord, Finding, Incident, Interval, Leaders, LoadedFile, Purpose,
+    RequiredEvidence, Resources, RunId, RunRole, RunSetup, Symptom, TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
@@ -54,9 +54,9 @@ pub struct RunRecord {
     /// The faults that the suite lists, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_faults: Vec<String>,
-    /// What the seed drew for a standard test, such as `5 nodes`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub drawn: Vec<String>,
+    /// What the seed drew for a standard test.
+    #[serde(default, skip_serializing_if = "Draw::is_usual")]
+    pub draw: Draw,
     /// The load's measured duration.
     pub load: Micros,
     /// When the load started, relative to the run's start.
@@ -87,6 +87,12 @@ pub struct RunRecord {
     /// is a sentence without a final period.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
+    /// The remarks on safe stops and panics, which a user must see even after a pass.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub quotes: Vec<String>,
+    /// Whether a child process exited, and we could not tell whether it crashed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_hidden_exit: bool,
     /// Every check, with its outcome.
     pub checks: Vec<Check>,
     /// What went wrong, including whatever is excused.
@@ -177,7 +183,7 @@ impl RunRecord {
             timeout: setup.timeout,
             duration: setup.duration,
             listed_faults: setup.listed_faults.clone(),
-            drawn: setup.drawn.clone(),
+            draw: setup.draw.clone(),
             load: Micros(0),
             load_began: Micros(0),
             expect: setup.expectation.clone(),
@@ -192,6 +198,8 @@ impl RunRecord {
             judgements: Vec::new(),
             levels: None,
             remarks: Vec::new(),
+            quotes: Vec::new(),
+            has_hidden_exit: false,
             checks: Vec::new(),
             known_bugs: BTreeMap::new(),
             user_checks: Vec::new(),

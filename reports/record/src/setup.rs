@@ -13,7 +13,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_workloads::WorkloadSpec;
 
-use super::{CheckName, Day, FaultKind, Gate, Invariant, KnownBug, RunId, Symptom};
+use super::{CheckName, Day, Draw, FaultKind, Gate, Invariant, KnownBug, RunId, Symptom};
 
 /// A run's setup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -80,9 +80,9 @@ pub struct RunSetup {
     /// The faults that the suite lists, such as `kill for 2s`, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_faults: Vec<String>,
-    /// What the seed drew for a standard test, such as `5 nodes`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub drawn: Vec<String>,
+    /// What the seed drew for a standard test.
+    #[serde(default, skip_serializing_if = "Draw::is_usual")]
+    pub draw: Draw,
     /// The operation timeout.
     pub timeout: Micros,
     /// How long the healed cluster has to settle.

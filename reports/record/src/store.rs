@@ -1,5 +1,5 @@
-//! The one definition of "the same store", for `merge`, `--resume` and `--prove`: the same resolved
-//! target, and the same contents in the program files that its processes opened.
+//! The one definition of "the same store", for a suite, `merge`, `--resume` and `--prove`: the same
+//! resolved target and version, and the same contents in the program files that its processes opened.
 //!
 //! Two runs may open different files, as when only one of them restarts a node. So a file that only one
 //! run opened makes no difference, unless it has taken another program's place.
@@ -35,6 +35,8 @@ pub struct LoadedFile {
 pub struct Store {
     /// The target's [fingerprint](TargetRecord::fingerprint), if it was recorded.
     pub target: Option<String>,
+    /// The version that the store reported.
+    pub version: Option<String>,
     /// The files that the target names, and the files that were opened.
     pub files: BTreeSet<LoadedFile>,
 }
@@ -45,7 +47,8 @@ impl Store {
         let program = ("program".to_string(), target.binary.clone());
         let named = target.inputs.iter().cloned().chain([program]);
         let file = |(name, sha256)| LoadedFile { name, sha256, path: None, is_module: false };
-        Store { target: target.fingerprint.clone(), files: named.map(file).collect() }
+        let version = Some(target.version.clone());
+        Store { target: target.fingerprint.clone(), version, files: named.map(file).collect() }
     }
 
     /// Describes a difference between two stores. Returns `None` if they are the same.
@@ -56,10 +59,20 @@ impl Store {
             return Some("the target differs".to_string());
         }
 
+        if let (Some(ours), Some(theirs)) = (&self.version, &other.version)
+            && ours != theirs
+        {
+            return Some(format!("the version is {ours} in one, and {theirs} in the other"));
+        }
+
         let edited = self.edited(other, |file| Some(&file.name));
-        let edited = edited.or_else(|| self.edited(other, |file| file.path.as_ref()));
         let replaced = || other.extra_program(self).and(self.extra_program(other));
-        edited.or_else(replaced).map(|name| format!("the file {name} differs"))
+        edited.or_else(replaced).map(differs).or_else(|| self.edited_in_place(other))
+    }
+
+    /// Describes a file that had other contents at the same path. No setting explains that.
+    fn edited_in_place(&self, other: &Store) -> Option<String> {
+        self.edited(other, |file| file.path.as_ref()).map(differs)
     }
 
     /// Returns a file that both stores have under the same `key`, with different contents.
@@ -98,6 +111,10 @@ impl Store {
     }
 }
 
+fn differs(file: &str) -> String {
+    format!("the file {file} differs")
+}
+
 impl RunRecord {
     /// Returns the store that the run tested.
     pub fn store(&self) -> Store {
@@ -119,8 +136,9 @@ pub fn changed_store(first: &[RunRecord], second: &[RunRecord]) -> Option<String
 
     let theirs = stores(second);
     stores(first).iter().find_map(|(target, ours)| {
-        let mut alike = theirs.iter().filter(|(other, _)| other == target);
-        alike.find_map(|(_, theirs)| ours.difference(theirs))
+        theirs.iter().find_map(|(other, theirs)| {
+            if other == target { ours.difference(theirs) } else { ours.edited_in_place(theirs) }
+        })
     })
 }
 
@@ -135,7 +153,11 @@ mod tests {
             let is_module = text.starts_with('+');
             LoadedFile { name: name.into(), sha256: sha256.into(), path: None, is_module }
         };
-        Store { target: Some("t".into()), files: files.split(' ').map(file).collect() }
+        Store {
+            target: Some("t".into()),
+            version: None,
+            files: files.split(' ').map(file).collect(),
+        }
     }
 
     #[test]

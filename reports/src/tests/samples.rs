@@ -211,6 +211,7 @@ fn with_catch_ups(mut events: Vec<EventRecord>, faults: &[FaultRecord]) -> Vec<E
 }
 
 /// Builds a run's record and computes its measurements.
+#[expect(clippy::too_many_lines, reason = "a record has that many fields")]
 fn run(
     spec: RunSpec,
     builder: &HistoryBuilder,
@@ -250,7 +251,9 @@ fn run(
         resources: None,
         duration: Micros(10_000_000),
         listed_faults: Vec::new(),
-        drawn: Vec::new(),
+        draw: Default::default(),
+        quotes: Vec::new(),
+        has_hidden_exit: false,
         fault_classes: [].into(),
         known_bugs: [].into(),
         remarks: Vec::new(),

@@ -2,6 +2,7 @@
 suite: patroni-kubernetes
 target:
   like: postgres
+  failover: automatic
   kubernetes: { context: staging, namespace: test, pods: app=pg, port: 5432,
                 url: "postgres://postgres:{env.PGPASSWORD}@{client}/postgres" }
 tests:

@@ -305,4 +305,5 @@ explore:
   max-drift: 30%
   guarantees:
     # All workloads but `log`, whose messages expire with each snapshot.
-    - workloads: [register, set, append, counter, bank, queue, lock, sessions, bounded-reads, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]
+    - nodes: [3, 1, 4, 5]
+      workloads: [register, set, append, counter, bank, queue, lock, sessions, bounded-reads, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]

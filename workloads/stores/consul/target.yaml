@@ -76,7 +76,8 @@ explore:
   set: { reads: consistent }
   guarantees:
     # A session lasts at least 10 s, which is longer than most plans.
-    - workloads: [register, set, deletes]
+    - nodes: [3, 1, 4, 5]
+      workloads: [register, set, deletes]
       except:
         disk-flip: the log has no checksums
         wipe: a Raft member must not come back under its old name without its data

@@ -15,6 +15,9 @@ http:
   write: { PUT: "/{key}", body: "{value}", ok: { text: done } }
 # There is no `fails`: the demo repeats a statement when its connection breaks, so no error rules out an effect.
 
+explore:
+  guarantees: [nodes: [3, 1, 4, 5]]
+
 # Seen in dqlite 1.11.1, which logs nothing about either. docs/bugs.md describes them.
 bugs:
   - { symptoms: no-crash, tests: [disk-errors], under: [disk-error], issue: the leader crashes when a write to its log fails }

@@ -193,7 +193,8 @@ explore:
   set: { election-timeout: 300 }
   up-alone: is starting a new election
   guarantees:
-    - except: { disk-flip: the database file has no checksums }
+    - nodes: [3, 1, 4, 5]
+      except: { disk-flip: the database file has no checksums }
 
 # docs/bugs.md describes them.
 bugs:

@@ -49,7 +49,8 @@ redirect: /leader
 
 explore:
   guarantees:
-    - except: { disk-flip: the log has no checksums }
+    - nodes: [3, 1, 4, 5]
+      except: { disk-flip: the log has no checksums }
 
 bugs:
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid database, versions: ["1.7"], issue: bbolt does not survive a torn write while it creates its file }

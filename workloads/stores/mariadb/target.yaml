@@ -35,6 +35,7 @@ committed: /received
 # No consensus: an operator promotes, and a replica can drop what it has received.
 invariants: []
 seconds-behind: /behind
+failover: operator
 promote: { command: "sh {folder}/operator.sh promote {n1.folder}/.." }
 backup: sh {folder}/backup.sh
 refuses:

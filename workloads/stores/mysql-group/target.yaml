@@ -31,6 +31,7 @@ links: namespaces
 
 epoch: /view
 seconds-behind: null
+failover: automatic
 promote: null
 
 driver: splitbrain-mariadb --server mysql-group --transaction-reads {transaction-reads} --reads {reads}

@@ -25,7 +25,8 @@ include: [node.py]
 
 explore:
   guarantees:
-    - except: { "disk-*": &stateless the nodes have no files, power-failure: *stateless, wipe: *stateless }
+    - nodes: [3, 1, 4, 5]
+      except: { "disk-*": &stateless the nodes have no files, power-failure: *stateless, wipe: *stateless }
       skip:
         crash-images: *stateless
         io-error: *stateless

@@ -44,7 +44,8 @@ explore:
   set: { syncdata: accesslog, sessionlog: 10000, checkpoint: 1, log-checkpoint: 1 }
   guarantees:
     # Concurrent changes of one entry can diverge even without a fault (docs/stores/openldap.md).
-    - consistency: eventual=last-writer-wins
+    - nodes: [3, 1, 4, 5]
+      consistency: eventual=last-writer-wins
       workloads: [set]
       except:
         "clock-*": providers need synchronized clocks

@@ -37,13 +37,16 @@ peers() {
     for peer in $PEERS; do echo "$peer"; done | tr '=:' '  '
 }
 
+# A standby that is still connecting has no other timeout, so it would wait forever for a primary that has died.
+KEEPALIVES='keepalives_idle=2 keepalives_interval=1 keepalives_count=3'
+
 # follow NODE: makes this server a standby of NODE from its next start or reload. In a cascade, the WAL of
 # n1 comes through another standby.
 follow() {
     [ "$1" != n1 ] || set -- "$UPSTREAM"
     peers | while read -r node host port; do
         [ "$node" != "$1" ] ||
-            echo "primary_conninfo = 'host=$host port=$port user=postgres application_name=$NODE'"
+            echo "primary_conninfo = 'host=$host port=$port user=postgres application_name=$NODE $KEEPALIVES'"
     done >primary.conf
     touch data/standby.signal
 }

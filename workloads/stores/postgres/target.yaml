@@ -63,6 +63,7 @@ committed: /received
 # No consensus: an old primary starts again in its old timeline, and a standby can be rewound.
 invariants: []
 seconds-behind: /behind
+failover: operator
 promote: { command: "sh {folder}/operator.sh promote {n1.folder}/.." }
 backup: sh {folder}/operator.sh backup
 restore:

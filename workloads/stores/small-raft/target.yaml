@@ -41,4 +41,5 @@ redirect: /leader
 
 explore:
   guarantees:
-    - except: { "disk-*": &storage it is an example of the protocol and has no careful storage, power-failure: *storage }
+    - nodes: [3, 1, 4, 5]
+      except: { "disk-*": &storage it is an example of the protocol and has no careful storage, power-failure: *storage }

@@ -58,9 +58,9 @@ explore:
   set: { reads: sync }
   guarantees:
     # `sync` is no quorum operation, so a deposed leader can still answer with old data ("ZooKeeper Internals").
-    - { name: keys, consistency: serializable, workloads: [register, set] }
+    - { name: keys, nodes: [3, 1, 4, 5], consistency: serializable, workloads: [register, set] }
     # Each step of a lock ends with a write, which needs a quorum.
-    - { name: locks, workloads: [lock] }
+    - { name: locks, nodes: [3, 1, 4, 5], workloads: [lock] }
 
 # Seen in 3.9.6; docs/bugs.md describes them.
 bugs:

@@ -1,13 +1,12 @@
 //! What must be the same in two campaigns for one to resume the other, or to be merged with it.
 //!
-//! For example, if part 1 tested `kv.py` before an edit and part 2 afterwards, two passes would not
-//! add up to a pass of either version.
+//! For example, two parts with different seeds don't add up to one suite. They must also have tested the same
+//! [`Store`](splitbrain_record::Store).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_record::FileHashes;
 use splitbrain_results::secret::masked_record;
-use splitbrain_runner::batch::Targets;
 
 /// We don't print values this long, because two hashes would not help the reader.
 const HASH_LENGTH: usize = 12;
@@ -17,17 +16,6 @@ const HASH_LENGTH: usize = 12;
 pub struct Identity(Vec<(String, String)>);
 
 impl Identity {
-    /// Returns the programs and scripts that some targets run.
-    pub(super) fn from_targets(targets: &Targets) -> Identity {
-        let mut identity = Identity::default();
-        for (spec, target) in targets.records() {
-            identity.add(format!("version of {spec}"), &target.version);
-            identity.add(format!("program of {spec}"), &target.binary);
-            identity.add_files(&spec.to_string(), &target.inputs);
-        }
-        identity
-    }
-
     pub(crate) fn add(&mut self, name: impl ToString, value: impl ToString) {
         // We compare with properties that were masked when they were saved.
         let property = (masked_record(&name.to_string()), masked_record(&value.to_string()));
@@ -42,10 +30,6 @@ impl Identity {
             self.add(format!("file {name} of {owner}"), hash);
         }
         self.add(format!("list of files of {owner}"), crate::fingerprint(files));
-    }
-
-    pub(super) fn extend(&mut self, other: Identity) {
-        other.0.into_iter().for_each(|(name, value)| self.add(name, value));
     }
 
     /// Describes the first property that differs. We ignore those that only one side has, since two

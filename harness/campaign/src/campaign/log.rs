@@ -4,6 +4,7 @@
 //! For example, if a search is killed during its 41st run, the log holds 40 runs. On `--resume`, we
 //! check that the header describes the same search and the same programs, and continue from there.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -13,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{
-    CAMPAIGN_VERSION, Cause, Diagnostic, RunOutcome, RunRecord, RunResult, RunRole, SuitePlan, json,
+    CAMPAIGN_VERSION, Cause, Diagnostic, RunOutcome, RunRecord, RunResult, RunRole, Store,
+    SuitePlan, json,
 };
 use splitbrain_reports::text::Offer;
 use splitbrain_results::directory::{SuiteDirectory, write_masked};
@@ -54,6 +56,8 @@ pub struct Header {
     pub subject: String,
     /// Everything that must match for `--resume` and `merge`.
     pub identity: Identity,
+    /// The stores under test as their targets name them, each with its target's name and settings.
+    pub stores: BTreeSet<(String, Store)>,
     /// For a split suite, the runs in all its parts, in order.
     pub tests: Vec<String>,
     /// The seed for the plans.
@@ -87,6 +91,7 @@ impl Header {
             kind,
             subject,
             identity,
+            stores: BTreeSet::new(),
             tests: Vec::new(),
             seed: seed.0,
             part: (1, 1),
@@ -109,14 +114,22 @@ impl Header {
         Ok(Header { part: (number as u64, of as u64), ..self })
     }
 
-    /// Records the programs under test. Fails if an earlier session tested different programs,
-    /// because its passes would say nothing about the new ones.
-    pub(super) fn add_programs(&mut self, programs: Identity) -> anyhow::Result<()> {
-        if let Some(difference) = self.identity.difference(&programs) {
+    /// Records the stores under test. Fails if an earlier session tested others, because its passes would say
+    /// nothing about the new ones.
+    pub(super) fn add_stores(&mut self, stores: BTreeSet<(String, Store)>) -> anyhow::Result<()> {
+        if let Some(difference) = self.other_store(&stores) {
             return Err(other_store(&difference));
         }
-        self.identity.extend(programs);
+        self.stores.extend(stores);
         Ok(())
+    }
+
+    /// Describes a store that none of ours with its name matches. Two parts may test different targets.
+    pub(super) fn other_store(&self, stores: &BTreeSet<(String, Store)>) -> Option<String> {
+        stores.iter().find_map(|(name, theirs)| {
+            let alike = self.stores.iter().filter(|(known, _)| known == name);
+            alike.map(|(_, ours)| ours.difference(theirs)).min()?
+        })
     }
 }
 
@@ -277,14 +290,13 @@ mod tests {
     fn a_campaign_is_not_resumed_with_another_program() {
         let mut header = Header::new(Kind::Explore, "kv".into(), "one".into(), Seed(7));
         let mut resume = |version: &str| {
-            let mut programs = Identity::default();
-            programs.add("version of kv", version);
-            header.add_programs(programs)
+            let store = Store { target: None, version: Some(version.into()), files: [].into() };
+            header.add_stores([("kv".to_string(), store)].into())
         };
 
         assert!(resume("1.0").is_ok());
         assert!(resume("1.0").is_ok());
-        assert!(resume("2.0").unwrap_err().to_string().contains("kv is 1.0 in one, and 2.0 in"));
+        assert!(resume("2.0").unwrap_err().to_string().contains("is 1.0 in one, and 2.0 in"));
     }
 
     #[test]

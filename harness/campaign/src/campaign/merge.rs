@@ -8,11 +8,12 @@ use std::path::PathBuf;
 
 use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
+use splitbrain_judge::findings::{causes, has_same_cause};
 use splitbrain_record::{
-    Diagnostic, Goal, Purpose, RunOutcome, RunRecord, RunResult, SuitePlan, SuiteRecord,
-    changed_store,
+    Diagnostic, Finding, Goal, Purpose, Rerun, RunOutcome, RunRecord, RunResult, SuitePlan,
+    SuiteRecord, changed_store,
 };
-use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::in_use;
 use splitbrain_results::nofollow::stays_below;
 use splitbrain_results::sparse::{Links, copy};
@@ -88,8 +89,9 @@ fn check_compatible(first: &Results, second: &Results) -> Result<(), Diagnostic>
         format!("{} and {}", first.directory.path().display(), second.directory.path().display());
 
     let difference = first.log.header.identity.difference(&second.log.header.identity);
-    let other_store = || changed_store(&first.summary.runs, &second.summary.runs);
-    if let Some(difference) = difference.or_else(other_store) {
+    let named = || first.log.header.other_store(&second.log.header.stores);
+    let loaded = || changed_store(&first.summary.runs, &second.summary.runs);
+    if let Some(difference) = difference.or_else(named).or_else(loaded) {
         return Err(Diagnostic::new(
             format!("{both} did not test the same thing: {difference}"),
             "run all parts with the same scripts, programs, suite and options",
@@ -125,6 +127,10 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
         directory.link_title(run);
     }
 
+    for (source, run) in other_failures(parts) {
+        copy(source.path(), directory.run(&run.directory).path(), Links::Skip)?;
+    }
+
     let log = merge_logs(parts);
     let summary =
         SuiteRecord { directory: directory.path().display().to_string(), ..conclude(parts) };
@@ -149,6 +155,33 @@ fn worst_runs(parts: &[Results]) -> Vec<(&Results, &RunRecord)> {
 
     chosen.sort_by_key(|(part, run)| position(run, &part.log.header.tests));
     chosen
+}
+
+/// Returns the failed runs with a cause that no other part's run of the same test has shown. Each has its
+/// source, and a name of its own.
+fn other_failures(parts: &[Results]) -> Vec<(RunDirectory, RunRecord)> {
+    let mut kept: Vec<&RunRecord> = worst_runs(parts).into_iter().map(|(_, run)| run).collect();
+    let failures = |run: &RunRecord| -> Vec<Finding> {
+        causes(run.workloads().flat_map(RunRecord::failures)).into_iter().cloned().collect()
+    };
+
+    let mut others = Vec::new();
+    for part in parts {
+        for run in &part.summary.runs {
+            let alike = kept.iter().filter(|other| other.name == run.name);
+            let known: Vec<Finding> = alike.flat_map(|other| failures(other)).collect();
+            if failures(run).iter().all(|new| known.iter().any(|old| has_same_cause(old, new))) {
+                continue;
+            }
+
+            let id = run.id.with_replay(Some(Rerun::Again(part.log.header.part.0 as u32)));
+            let (name, directory) = (id.to_string(), id.to_string());
+            let renamed = RunRecord { id, name, directory, ..run.clone() };
+            others.push((part.directory.run(&run.directory), renamed));
+            kept.push(run);
+        }
+    }
+    others
 }
 
 /// Returns a run's position among a suite's `tests`.
@@ -197,6 +230,7 @@ pub fn conclude(parts: &[Results]) -> SuiteRecord {
         discarded.extend(part.summary.discarded.iter().filter(counts).cloned());
     }
 
+    let others = other_failures(parts).into_iter().map(|(_, run)| run);
     judge::conclude(SuiteRecord {
         // The parts are meant to run in parallel, so the longest one counts.
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
@@ -204,7 +238,7 @@ pub fn conclude(parts: &[Results]) -> SuiteRecord {
         part: None,
         plan,
         discarded,
-        runs: runs.into_iter().map(|(_, run)| run.clone()).collect(),
+        runs: runs.into_iter().map(|(_, run)| run.clone()).chain(others).collect(),
         ..parts[0].summary.clone()
     })
 }
@@ -226,7 +260,7 @@ fn without_part_option(command: &str) -> String {
 #[cfg(test)]
 mod tests {
     use splitbrain_history::seed::Seed;
-    use splitbrain_record::{PartRecord, RunId};
+    use splitbrain_record::{CheckName, PartRecord, RunId, Symptom};
     use splitbrain_results::summary;
 
     use super::*;
@@ -277,6 +311,21 @@ mod tests {
                 assert_eq!(merged(&parts).result, result);
             }
         }
+    }
+
+    #[test]
+    fn a_test_that_fails_in_two_parts_is_kept_once_for_each_cause() {
+        let names = |checks: [CheckName; 2]| {
+            let mut parts = [part(1), part(2)];
+            for (part, check) in parts.iter_mut().zip(checks) {
+                part.summary.runs[0].result = RunResult::Fail;
+                part.summary.runs[0].findings.push(Finding::new(Symptom::Check(check), ""));
+            }
+            conclude(&parts).runs.into_iter().map(|run| run.name).collect::<Vec<_>>()
+        };
+
+        assert_eq!(names([CheckName::NoCrash, CheckName::NoCrash]), ["baseline", "a", "b"]);
+        assert_eq!(names([CheckName::NoCrash, CheckName::Membership])[3], "baseline-again-2");
     }
 
     #[test]

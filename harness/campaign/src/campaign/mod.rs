@@ -16,7 +16,7 @@ pub(crate) mod identity;
 pub mod log;
 pub mod merge;
 pub mod request;
-mod resume;
+pub(crate) mod resume;
 pub mod trial;
 
 use std::collections::BTreeSet;
@@ -38,9 +38,9 @@ use splitbrain_runner::pool::{FinishedJob, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::log_tail;
 
-use self::identity::Identity;
 use self::log::Log;
 use self::trial::Trial;
+use crate::replay::old_build;
 
 /// We cut runs short once the budget is exceeded by 1/20. Stopping them takes a little longer
 /// still.
@@ -160,7 +160,7 @@ impl<'a> Campaign<'a> {
     /// Starts or resumes the campaign that `log` describes, in the batch's directory.
     pub fn new(batch: Batch<'a>, mut log: Log) -> anyhow::Result<Self> {
         let directory = batch.directory.clone();
-        log.header.add_programs(Identity::from_targets(&batch.targets))?;
+        log.header.add_stores(resume::stores(&batch.targets))?;
         log.header.command.get_or_insert_with(|| batch.origin.command.clone());
         let records = resume::take_over(&directory, &mut log)?;
         log.write(directory.path())?;
@@ -306,9 +306,7 @@ impl<'a> Campaign<'a> {
     /// Saves the final summary, judging all runs against the goals.
     pub fn conclude(&self) -> anyhow::Result<SuiteRecord> {
         let mut goals = self.goals.clone();
-        if self.earlier_trials > 0 {
-            resume::require_one_store(&self.records, &mut goals);
-        }
+        resume::require_one_store(&self.records, &mut goals);
         self.batch.conclude(self.summary(goals))
     }
 
@@ -410,9 +408,10 @@ impl<'a> Campaign<'a> {
             FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
 
         let files = strategy.assess(self, &mut run);
-        let is_other_store =
-            self.earlier_trials > 0 && resume::is_other_store(&run.record, &self.records);
-        if files == Files::Keep || is_other_store {
+        if run.record.result == RunResult::Fail && self.goals.proof.is_none() {
+            old_build::keep_program(&self.batch, &run.plan);
+        }
+        if files == Files::Keep || resume::is_other_store(&run.record, &self.records) {
             self.records.push(run.record);
         } else {
             run.directory.remove()?;

@@ -209,7 +209,7 @@ impl Trial {
                 .collect(),
             is_complete: record.load > Micros(0) && has_effect && !has_skipped,
             latency: record.latency.p50,
-            remarks: record.remarks.clone(),
+            remarks: splitbrain_judge::notes(record),
             known: record.known_bugs_seen().into_iter().map(String::from).collect(),
             assertions: splitbrain_judge::assertion_coverage(std::slice::from_ref(record)),
             ..Trial::new(record.id.clone(), record.result, record.why.clone())

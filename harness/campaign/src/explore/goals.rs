@@ -59,12 +59,9 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
         }
     }
 
-    // If this machine or the store's failover kept us from trying a part, the user must explicitly
-    // accept that.
-    for waiver in offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver()) {
-        if !offer.waived.contains(&waiver) {
-            plan.add_gap(Cause::FaultMissed, waiver.request());
-        }
+    // If this machine or the store's failover kept us from trying a part, the search has not done its work.
+    for why in offer.parts.iter().filter_map(|it| it.obstacle.as_ref()?.objection(&offer.waived)) {
+        plan.add_gap(Cause::FaultMissed, why);
     }
     plan
 }

@@ -39,7 +39,7 @@ use splitbrain_reports::text::ExploreStep;
 
 use self::images::{ImageSearch, is_recording};
 use self::planner::Planner;
-use super::standard::{STANDARD, check_skips};
+use super::standard::{STANDARD, check_exploration};
 pub use crate::plans::catalog::CRASH_IMAGES;
 use crate::plans::catalog::Catalog;
 pub use crate::plans::random::NAME as RANDOM;
@@ -132,7 +132,7 @@ impl<'a> Explorer<'a> {
             recordings.flat_map(|recording| recording.operations.clone()).collect();
         let space =
             Space { subject, catalog, workloads: options.workloads.clone(), file_operations };
-        check_skips(&space)?;
+        check_exploration(&space)?;
         check_variants(&space)?;
 
         let repeatable = unrepeated_plans(&log, &space)?;

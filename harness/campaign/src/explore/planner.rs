@@ -29,7 +29,7 @@ use super::survey;
 use crate::Refusal;
 use crate::campaign::Proposal;
 use crate::campaign::log::Log;
-use crate::plans::calibration::{Calibration, Failover};
+use crate::plans::calibration::{Calibration, Cause, Failover};
 use crate::plans::catalog::{CRASH_IMAGES, Dimension, Part, size_name};
 use crate::plans::chores::allows_visit;
 use crate::plans::space::Space;
@@ -490,8 +490,12 @@ impl Planner {
 
         // The part fits the target description, so either the store fails over in a different way,
         // or its failover is too slow.
-        let is_other_kind =
-            self.failover != Some(Failover::Missing) && !self.is_possible_if_faster(part);
+        let is_missing = self.space.subject.variants.iter().any(Variant::fails_over)
+            && matches!(
+                self.failover,
+                Some(Failover::Missing | Failover::Measured(Cause::Promotion, _))
+            );
+        let is_other_kind = !is_missing && !self.is_possible_if_faster(part);
         Some(if is_other_kind { Obstacle::Target(why) } else { Obstacle::Failover(why) })
     }
 

@@ -243,6 +243,7 @@ fn the_failover_is_measured_by_a_kill_if_a_cut_causes_none() {
 
     assert_eq!(search.standard_test(Some(Time::from_secs(6))).unwrap(), "kill");
     assert_eq!(search.standard_test(None).unwrap(), "partition");
+    assert_eq!(search.standard_test(None).unwrap(), "failover-after-partition");
     assert_eq!(search.standard_test(None), None);
     assert!(search.planner.offer().failover.unwrap().contains("6s after a kill"));
     assert!(search.plans(20).iter().all(|plan| !plan.parts.contains(&"new-leader".to_string())));
@@ -250,18 +251,18 @@ fn the_failover_is_measured_by_a_kill_if_a_cut_causes_none() {
 }
 
 #[test]
-fn a_search_without_a_failover_passes_only_if_that_is_waived() {
-    let options = Options { election: None, ..focused_on("composed") };
-    let mut search = Search::opened(small("nodes: 3"), 1, options);
-    assert_eq!(
-        search.result(&[Waiver::Machine, Waiver::Failover]),
-        RunResult::Undecided,
-        "it has only measured"
-    );
+fn a_search_without_a_failover_passes_only_if_the_target_has_none() {
+    let search = |keys| {
+        let options = Options { election: None, ..focused_on("composed") };
+        let mut search = Search::opened(small(keys), 1, options);
+        assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided, "it has only measured");
 
-    search.plans(3);
-    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
-    assert_eq!(search.result(&[Waiver::Machine, Waiver::Failover]), RunResult::Pass);
+        search.plans(3);
+        search.result(&[Waiver::Machine])
+    };
+
+    assert_eq!(search("nodes: 3"), RunResult::Undecided);
+    assert_eq!(search("failover: none"), RunResult::Pass);
 }
 
 #[test]

@@ -141,11 +141,13 @@ pub(crate) struct Calibration {
     /// `None` until we have measured it. Until then, we assume that every kind of failover is
     /// possible.
     pub failover: Option<Failover>,
-    /// Whether the store has shown that it goes on without any one of its nodes.
+    /// Whether the store must go on without any one of its nodes.
     pub survives_a_loss: bool,
     /// The longest time that the replicas took to converge, if we know it.
     pub convergence: Option<Time>,
     pub latency: Micros,
+    /// How long the cluster takes to start.
+    pub startup: Micros,
     /// The most operations per second that the store accepts, if the baseline hit such a limit.
     pub rate_limit: Option<u32>,
     /// What the nodes were seen to use.
@@ -161,6 +163,7 @@ impl Calibration {
         survives_a_loss: true,
         convergence: None,
         latency: LATENCY_ASSUMED,
+        startup: Micros(0),
         rate_limit: None,
         resources: Resources::UNKNOWN,
         stretch: 1.0,
@@ -205,7 +208,7 @@ impl Calibration {
     }
 
     /// Returns whether another node takes over after this cause. If a partition causes a failover,
-    /// we assume that a kill does too.
+    /// a kill must too.
     pub(crate) fn fails_over_by(self, wanted: Cause) -> bool {
         match self.failover {
             None => true,

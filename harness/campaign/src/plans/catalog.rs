@@ -10,7 +10,7 @@ use std::path::Path;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use splitbrain_config::usage::usage;
 pub(crate) use splitbrain_record::Dimension;
 use splitbrain_record::{Diagnostic, Leaders, Use};
@@ -47,8 +47,8 @@ pub(crate) enum Need {
     Failover,
     /// Another node takes over when the leader is cut off from its peers.
     FailoverByCut,
-    /// No node takes over when the leader is cut off from its peers.
-    NoFailoverByCut,
+    /// The target says that no node takes over by itself.
+    NoFailover,
     /// Another node takes over only when it is promoted.
     ManualFailover,
     /// The cluster has several nodes.
@@ -79,6 +79,8 @@ pub(crate) enum Need {
     LargeValues,
     /// The target says how far a clock may drift.
     Drift,
+    /// The guarantee covers locks.
+    Locks,
     /// The target has a way to promote a node.
     Promote,
     /// The target has tasks, and the guarantee doesn't skip `maintenance`.
@@ -413,7 +415,16 @@ pub(crate) fn check_need(
             variant.description.names_peers_by_host(),
             "the nodes know each other by their addresses",
         ),
+        Need::Locks => (
+            !variant.base.workload.is_commands()
+                && variant.first_supported(&json!(["lock"])).is_some(),
+            "the target has no locks",
+        ),
+        Need::NoFailover => (!variant.fails_over(), "the target fails over by itself"),
         _ if !has_leader => (false, "the target reports no leader"),
+        Need::Failover | Need::FailoverByCut if !variant.fails_over() => {
+            (false, "the target has no automatic failover")
+        }
         on_failover => failover_need(on_failover, calibration),
     };
     if is_met { Ok(()) } else { Err(Refusal::unsupported(otherwise)) }
@@ -425,7 +436,6 @@ fn failover_need(need: Need, calibration: Calibration) -> (bool, &'static str) {
     match need {
         Need::Failover => (by(Cause::Kill), "no node took over automatically"),
         Need::FailoverByCut => (by(Cause::Cut), "no node took over after a partition"),
-        Need::NoFailoverByCut => (!by(Cause::Cut), "a node took over after a partition"),
         Need::ManualFailover => (by(Cause::Promotion), "no failover needed `promote`"),
         _ => (true, ""),
     }

@@ -14,7 +14,7 @@ use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::steps::{self, Step};
-use splitbrain_runner::suite::template;
+use splitbrain_runner::suite::{limits, template};
 use splitbrain_testbed::machine::KernelFeature;
 use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
@@ -249,11 +249,14 @@ impl<'a> FaultContext<'a> {
     }
 
     /// Returns how long a fault may wait for its start or end condition.
-    fn patience(&self, schedule: &Schedule) -> Time {
+    fn patience(&self, schedule: &Schedule, is_in_step: bool) -> Time {
         // A wait for a labeled fault ends if that fault is skipped, so it needs no limit of its
         // own.
         let events: Vec<_> = schedule.triggers().flat_map(|trigger| trigger.sequence()).collect();
-        if events.is_empty() || events.iter().any(|event| event.label.is_some()) {
+        if events.iter().any(|event| event.label.is_some()) {
+            return if is_in_step { limits::DURATION_MAX } else { self.duration };
+        }
+        if events.is_empty() {
             return self.duration;
         }
 
@@ -276,9 +279,11 @@ impl<'a> FaultContext<'a> {
         }
 
         let in_steps = steps.iter_mut().flat_map(|step| &mut step.faults);
-        for FaultSpec { schedule, .. } in in_steps.chain(faults.iter_mut()) {
+        let others = faults.iter_mut().map(|spec| (spec, false));
+        for (FaultSpec { schedule, .. }, is_in_step) in in_steps.map(|it| (it, true)).chain(others)
+        {
             if schedule.until.is_some() || schedule.when.is_some() || schedule.trigger.is_some() {
-                schedule.at_most = schedule.at_most.or(Some(self.patience(schedule)));
+                schedule.at_most = schedule.at_most.or(Some(self.patience(schedule, is_in_step)));
             }
             // The store may never do what a trigger waits for.
             schedule.optional = true;

@@ -49,7 +49,8 @@ choose:
   clients: [12, 12, 24]
   rate: [1R]
   timeout: [1E + 200ms, 3E]
-  # The workload ends soon after the last heal, so this is only an upper limit.
+  # The workload ends soon after the last heal, so this is only an upper limit. With steps, it only limits each wait
+  # that has no `at-most`.
   duration: [25E + 40s]
   stop: [after-faults]
   mix: [null]

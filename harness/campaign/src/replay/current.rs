@@ -82,8 +82,14 @@ impl CurrentSuite {
         let chosen = target.all_settings();
         let mut added = recorded.target.all_settings();
         added.retain(|name, value| {
-            let is_ours = |kind: &Description| is_added_by_search(kind, name, value);
-            !chosen.contains_key(name) && target.kind_in(kinds).is_some_and(is_ours)
+            // A store that has lost a line in `vary`, or a guarantee, still has the bug.
+            let mut descriptions =
+                [&recorded.target, &target].map(|it| it.kind_in(kinds)).into_iter();
+            let is_ours = recorded.draw.set.contains_key(name)
+                || descriptions
+                    .any(|kind| kind.is_some_and(|it| is_added_by_search(it, name, value)));
+            let exists = |kind: &Description| kind.check_setting(name, value).is_ok();
+            is_ours && !chosen.contains_key(name) && target.kind_in(kinds).is_some_and(exists)
         });
         Some(target.with_settings(&added, kinds))
     }

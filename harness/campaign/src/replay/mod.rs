@@ -12,6 +12,7 @@
 
 mod by_role;
 mod current;
+pub(crate) mod old_build;
 mod proof;
 mod recorded;
 mod regression;

@@ -16,7 +16,7 @@ use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::TargetSpec;
 
 use super::weakening::weakened_key;
-use super::{RecordedRun, ReplayPlan};
+use super::{RecordedRun, ReplayPlan, old_build};
 use crate::campaign::trial::Trial;
 use crate::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::subject::describe;
@@ -27,12 +27,13 @@ pub struct Proof {
     pub goal: ProofGoal,
     /// The replay on the new build.
     pub new: PlannedRun,
-    /// The replay on the old build, if the user has it.
+    /// The replay on the old build, if we have it.
     pub old: Option<PlannedRun>,
 }
 
 impl Proof {
-    /// Plans to `replay` a `recorded` failure on the `new` build, and on the `old` one if there is one.
+    /// Plans to `replay` a `recorded` failure on the `new` build, and on the `old` one. By default, that is
+    /// the store that failed, if we can bring it back.
     ///
     /// # Errors
     ///
@@ -44,6 +45,7 @@ impl Proof {
         old: Option<TargetSpec>,
         kinds: &KnownTargets,
     ) -> anyhow::Result<Proof> {
+        let old = old.or_else(|| old_build::restore(recorded, kinds));
         let baseline = match old {
             Some(_) => Baseline::OldBuild,
             None => Baseline::Recorded(recorded_store(recorded, kinds)?),

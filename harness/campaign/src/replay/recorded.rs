@@ -77,6 +77,7 @@ impl RecordedRun {
         let record = saved.or_else(|| Some(results::rejudge(directory.path(), &|_| {}).ok()??.0));
         if let Some(record) = &record {
             plan.id = record.id.with_replay(record.id.replay);
+            plan.draw.clone_from(&record.draw);
         }
 
         let faults = schedule::fault_timings(&events);

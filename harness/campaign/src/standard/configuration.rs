@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use serde_json::{Value as Json, json};
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, Draw, DrawnRate};
 use splitbrain_runner::suite::Run;
-use splitbrain_targets::Settings;
+use splitbrain_runner::suite::plan::PlannedRun;
 
 use super::StandardSuite;
 use super::coverage::Coverage;
@@ -25,15 +25,16 @@ use crate::plans::space::Space;
 use crate::plans::template::Choices;
 use crate::subject::{Subject, Variant};
 
-/// The size of the cluster that every suite tests at least once. Two of its nodes can fail together.
+/// The size of the cluster that a suite tests at least once, if the target lists it. Two of its nodes can fail together.
 pub(super) const LARGE: u16 = 5;
 
 /// What varies between tests.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Dimension {
     Nodes,
-    /// A variable that has several options in `tests.yaml`.
-    Variable(String),
+    Rate,
+    Snapshots,
+    Timeout,
     /// An entry in the target's `vary`.
     Setting(String),
 }
@@ -41,81 +42,83 @@ enum Dimension {
 /// An option, by its index in its dimension.
 type Choice = (Dimension, usize);
 
-/// What one test drew.
+/// The variables that may have several options in `tests.yaml`.
+const VARIABLES: [(Dimension, &str); 3] = [
+    (Dimension::Rate, "rate"),
+    (Dimension::Snapshots, "snapshots"),
+    (Dimension::Timeout, "timeout"),
+];
+
+/// The options of `rate` in `tests.yaml`.
+const RATES: [Option<DrawnRate>; 3] = [None, Some(DrawnRate::Low), Some(DrawnRate::High)];
+
+/// Each test's draw, by the test's full name.
+pub type Draws = BTreeMap<String, Draw>;
+
+/// A draw, applied to a test.
 #[derive(Clone)]
 pub(super) struct Configuration {
+    pub draw: Draw,
     pub nodes: u16,
     /// The test's variables, each with one option.
     pub variables: Choices,
-    pub settings: Settings,
     /// Decides the rest, such as the walk.
     pub seed: Seed,
-    /// How `nodes` and `variables` differ from the usual ones.
-    departures: Vec<String>,
 }
 
 impl Configuration {
     /// Returns the target as the user gave it, with each variable's first option.
     pub(super) fn usual(test: &Instance, variant: &Variant, seed: Seed) -> Configuration {
+        Configuration::new(test, variant, Draw::default(), seed)
+            .expect("every test has a usual form")
+    }
+
+    /// Applies a draw. Returns `None` if the test has no such option, or its guarantee no such size.
+    pub(super) fn new(test: &Instance, variant: &Variant, draw: Draw, seed: Seed) -> Option<Self> {
         let mut variables = test.template.choose.clone();
-        variables.values_mut().for_each(|options| options.truncate(1));
-        let nodes = variant.base.target.nodes;
-        Configuration { nodes, variables, settings: Settings::new(), seed, departures: Vec::new() }
+        for (dimension, name) in VARIABLES {
+            let options = variables.get_mut(name)?;
+            let index = match (dimension, draw.snapshots) {
+                (Dimension::Rate, _) => RATES.iter().position(|rate| *rate == draw.rate)?,
+                (Dimension::Timeout, _) => draw.patient.into(),
+                (_, Some(drawn)) => options.iter().position(|option| *option == drawn)?,
+                (_, None) => 0,
+            };
+            *options = vec![options.get(index)?.clone()];
+        }
+
+        let nodes = draw.nodes.unwrap_or(variant.base.target.nodes);
+        variant.sizes.contains(&nodes).then_some(Configuration { draw, nodes, variables, seed })
     }
 
-    /// Returns the drawn settings that `run` has. Those for frequent snapshots may have replaced some.
-    pub(super) fn settings_in(&self, run: &Run) -> Settings {
+    /// Returns the draw as `run` has it. The settings for frequent snapshots may have replaced some values.
+    pub(super) fn draw_in(&self, run: &Run) -> Draw {
         let actual = run.target.as_ref().map(|target| target.all_settings()).unwrap_or_default();
-        let mut settings = self.settings.clone();
-        settings.retain(|name, value| actual.get(name).is_none_or(|actual| actual == value));
-        settings
+        let mut draw = self.draw.clone();
+        draw.set.retain(|name, value| actual.get(name).is_none_or(|actual| actual == value));
+        draw
     }
+}
 
-    /// Names what was drawn for `run`, in words that don't depend on any measurement.
-    pub(super) fn describe(&self, run: &Run) -> Vec<String> {
-        let settings =
-            self.settings_in(run).into_iter().map(|(name, value)| format!("{name}={value}"));
-        self.departures.iter().cloned().chain(settings).collect()
-    }
-
-    fn set(&mut self, dimension: Dimension, usual: &Json, option: &Json) {
-        match dimension {
-            Dimension::Nodes => {
-                let nodes = option.as_u64().expect("this is a size") as u16;
-                self.departures.extend((nodes != self.nodes).then(|| format!("{nodes} nodes")));
-                self.nodes = nodes;
-            }
-            Dimension::Variable(name) => {
-                self.departures.extend((option != usual).then(|| departure(&name, usual, option)));
-                self.variables.insert(name, vec![option.clone()]);
-            }
-            Dimension::Setting(name) => {
-                self.settings.insert(name, option.as_str().expect("this is text").to_string());
-            }
+/// Adds the option with this index to a draw.
+fn choose(draw: &mut Draw, dimension: Dimension, options: &[Json], index: usize, usual_size: u16) {
+    let option = &options[index];
+    match dimension {
+        Dimension::Nodes => {
+            draw.nodes = option.as_u64().map(|nodes| nodes as u16).filter(|it| *it != usual_size);
+        }
+        Dimension::Rate => draw.rate = RATES[index],
+        Dimension::Snapshots => draw.snapshots = option.as_bool().filter(|_| index > 0),
+        Dimension::Timeout => draw.patient = index > 0,
+        Dimension::Setting(name) => {
+            draw.set.insert(name, option.as_str().expect("this is text").to_string());
         }
     }
 }
 
-fn departure(variable: &str, usual: &Json, option: &Json) -> String {
-    let factor = |rate: &Json| rate.as_str()?.strip_suffix('R')?.parse::<f64>().ok();
-    let words = match variable {
-        "rate" if factor(option) < factor(usual) => "a low rate",
-        "rate" => "a high rate",
-        "timeout" => "patient clients",
-        "snapshots" if *option == true => "frequent snapshots",
-        "snapshots" => "the store's usual snapshots",
-        other => other,
-    };
-    words.to_string()
-}
-
-/// Draws a configuration for each test, by name. The measuring tests get none, because all others are scaled to
+/// Deals a draw to each test. The measuring tests get none, because all others are scaled to
 /// them. The result depends on no measurement and no selection, so a seed always gives a test the same one.
-pub(super) fn deal(
-    space: &Space,
-    variant: &Variant,
-    seed: Seed,
-) -> BTreeMap<String, Configuration> {
+pub(super) fn deal(space: &Space, variant: &Variant, seed: Seed) -> Draws {
     let may_apply = |test: &Instance| {
         let Instance { template, .. } = test;
         template.measures.is_none()
@@ -143,57 +146,100 @@ pub(super) fn deal(
     let large = candidates.choose(&mut dealer.rng).map(|test| test.name());
     let allows_large = sizes(variant).contains(&LARGE);
 
-    let mut configurations = BTreeMap::new();
+    let mut draws = Draws::new();
     for test in &tests {
         let mut options = options(&space.subject, variant, test);
         if allows_large && large == Some(test.name()) {
             options.insert(Dimension::Nodes, vec![json!(LARGE)]);
         }
 
-        let mut configuration = Configuration::usual(test, variant, seed.child(&test.name()));
+        let draw = draws.entry(test_name(&space.subject, variant, test)).or_default();
         for (dimension, index) in dealer.deal(&options) {
-            let options = &options[&dimension];
-            configuration.set(dimension, &options[0], &options[index]);
+            choose(draw, dimension.clone(), &options[&dimension], index, variant.base.target.nodes);
         }
-        configurations.insert(test.name(), configuration);
     }
-    configurations
+    draws
 }
 
 impl StandardSuite {
-    /// Refuses to rerun tests if `seed` now gives one of them another setting than it has drawn `before`. Its
-    /// pass would say nothing about the failure.
-    pub fn check_draws(
-        &self,
-        seed: Seed,
-        before: &BTreeMap<String, Vec<String>>,
-    ) -> Result<(), Diagnostic> {
-        let subject = &self.space.subject;
+    /// Gives these tests their stored draws, in place of those that the seed would deal. What the user has set
+    /// takes precedence.
+    ///
+    /// # Errors
+    ///
+    /// If a test or the target no longer allows its draw.
+    pub fn with_draws(mut self, mut draws: Draws) -> Result<StandardSuite, Diagnostic> {
+        let Space { subject, .. } = &self.space;
         for variant in &subject.variants {
-            let dealt = deal(&self.space, variant, seed);
             for test in instances(variant) {
                 let name = test_name(subject, variant, &test);
-                let Some(now) = dealt.get(&test.name()) else { continue };
+                let Some(mut draw) = draws.remove(&name) else { continue };
+                draw.nodes.take_if(|_| subject.given.settings.contains("nodes"));
+                draw.set.retain(|setting, _| !subject.given.settings.contains(setting));
 
-                let earlier = before.get(&name).into_iter().flatten();
-                for (setting, old) in earlier.filter_map(|drawn| drawn.split_once('=')) {
-                    if let Some(new) = now.settings.get(setting).filter(|new| *new != old) {
-                        return Err(Diagnostic::new(
-                            format!(
-                                "--failed: {name} failed with {setting}={old}, but would now draw {new}"
-                            ),
-                            format!("add --set {setting}={old}, or run the whole suite"),
-                        ));
-                    }
-                }
+                check_draw(&self.space, variant, &test, &draw).map_err(|why| {
+                    Diagnostic::new(
+                        format!("{name} cannot run with {}: {why}", draw.phrases().join(", ")),
+                        "restore the target, or choose another value with --set",
+                    )
+                })?;
+                self.draws.insert(name, draw);
             }
         }
-        Ok(())
+
+        let Some(unknown) = draws.keys().next() else { return Ok(self) };
+        let help = format!("the tests are {}", self.names().join(", "));
+        Err(Diagnostic::new(format!("--draw: there is no standard test `{unknown}`"), help))
+    }
+}
+
+fn check_draw(
+    space: &Space,
+    variant: &Variant,
+    test: &Instance,
+    draw: &Draw,
+) -> Result<(), String> {
+    let is_drawn = test.template.measures.is_none() && test.template.images.is_none();
+    let configuration = Configuration::new(test, variant, draw.clone(), Seed(0));
+    if configuration.is_none() || draw.without.is_some() || !(is_drawn || draw.is_usual()) {
+        return Err("the test or its guarantee does not allow that".to_string());
+    }
+    if draw.set.values().any(|value| value.contains("***")) {
+        return Err("the results do not keep passwords".to_string());
+    }
+    draw.set.iter().try_for_each(|(name, value)| check_value(space, variant, name, value))
+}
+
+/// Checks every value in the target's `vary`, so that no test has to go without the value that it draws.
+pub(super) fn check_variations(space: &Space) -> Result<(), Diagnostic> {
+    for variant in &space.subject.variants {
+        for (name, values) in space.subject.varied_settings(variant) {
+            for value in values {
+                check_value(space, variant, &name, &value).map_err(|why| {
+                    let message = format!("`vary` in the target: {name}={value}: {why}");
+                    Diagnostic::new(message, "list only values that --set accepts")
+                })?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks a value as `--set` does.
+fn check_value(space: &Space, variant: &Variant, name: &str, value: &str) -> Result<(), String> {
+    variant.description.check_setting(name, value).map_err(|why| why.message)?;
+
+    let usual = PlannedRun { consistency: None, ..variant.base.clone() };
+    let set = [(name.to_string(), value.to_string())].into();
+    let target = space.subject.with_settings(&usual.target, &set);
+    match space.check(&PlannedRun { target, ..usual.clone() }) {
+        Err(why) if space.check(&usual).is_ok() => Err(why.to_string()),
+        _ => Ok(()),
     }
 }
 
 /// Returns the cluster sizes that a test may draw, the usual one first. Each can lose a node.
-fn sizes(variant: &Variant) -> Vec<u16> {
+pub(super) fn sizes(variant: &Variant) -> Vec<u16> {
     variant.sizes.iter().copied().filter(|size| *size.min(&variant.sizes[0]) >= 3).collect()
 }
 
@@ -210,10 +256,12 @@ fn options(
 
     // An application's tests keep their load, which their faults are timed for.
     let keeps_load = test.victim.is_some();
-    for (name, values) in &test.template.choose {
-        let applies = name != "snapshots" || variant.description.launch.snapshots.is_some();
+    for (dimension, name) in VARIABLES {
+        let values = &test.template.choose[name];
+        let applies =
+            dimension != Dimension::Snapshots || variant.description.launch.snapshots.is_some();
         if values.len() > 1 && applies && !keeps_load {
-            options.insert(Dimension::Variable(name.clone()), values.clone());
+            options.insert(dimension, values.clone());
         }
     }
 

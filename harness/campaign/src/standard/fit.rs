@@ -32,6 +32,9 @@ use crate::subject::Variant;
 /// The byte counts for `$every-size`. Each is about half as large again as the one before.
 const SIZES: [u32; 8] = [3_000, 4_500, 6_700, 10_000, 15_000, 22_000, 33_000, 50_000];
 
+/// The longest `$long-lease`, which is the limit for the workload `lock`.
+const LEASE_MAX_MS: u64 = 60_000;
+
 /// A store under one guarantee, and what we have measured so far.
 #[derive(Clone, Copy)]
 pub(super) struct Store<'a> {
@@ -52,30 +55,10 @@ pub(super) struct Fitted {
 }
 
 impl Store<'_> {
-    /// Fits a test with the configuration that it has `drawn`, unless that would cost it a step. Also returns
-    /// the store as the test then sees it.
-    pub(super) fn fit_drawn<'a>(
-        &'a self,
-        test: &Instance,
-        drawn: Option<&'a Configuration>,
-        coverage: &Coverage,
-    ) -> (Store<'a>, Fitted) {
-        let Some(configuration) = drawn else { return (*self, self.fit(test, coverage)) };
-        let store = Store { configuration, ..*self };
-        let fitted = store.fit(test, coverage);
-        if fitted.obstacle.is_none() {
-            return (store, fitted);
-        }
-
-        let usual = self.fit(test, coverage);
-        let steps = |fitted: &Fitted| fitted.run.as_ref().map(|run| run.steps.len());
-        if steps(&fitted) < steps(&usual) { (*self, usual) } else { (store, fitted) }
-    }
-
     pub(super) fn fit(&self, instance: &Instance, coverage: &Coverage) -> Fitted {
         let test = instance.template;
         if !self.meets(&test.needs) {
-            return Fitted { run: None, obstacle: self.too_few_nodes(&test.needs) };
+            return Fitted { run: None, obstacle: self.shortfall(&test.needs) };
         }
         if let Some(obstacle) = self.obstacle_to(instance) {
             return Fitted { run: None, obstacle: Some(obstacle) };
@@ -88,7 +71,7 @@ impl Store<'_> {
 
         let mut shape = Part::shape(&test.name, self.configuration.variables.clone());
         shape.faults.clone_from(&test.faults);
-        shape.settings.clone_from(&self.configuration.settings);
+        shape.settings.clone_from(&self.configuration.draw.set);
         shape.choose.extend(self.variables(test));
         for (name, value) in instance.victim.iter().flat_map(Victim::variables) {
             shape.choose.insert(name.to_string(), vec![value]);
@@ -137,7 +120,8 @@ impl Store<'_> {
         obstacles.extend(self.limitation(test));
 
         // An obstacle that prevents a pass matters most.
-        let obstacle = obstacles.into_iter().min_by_key(|obstacle| obstacle.waiver().is_none());
+        let obstacle =
+            obstacles.into_iter().min_by_key(|obstacle| obstacle.objection(&[]).is_none());
         Fitted { run, obstacle }
     }
 
@@ -177,7 +161,7 @@ impl Store<'_> {
         };
 
         let for_larger =
-            || self.templates(test).iter().find_map(|step| self.too_few_nodes(&step.needs));
+            || self.templates(test).iter().find_map(|step| self.shortfall(&step.needs));
         self.transitions().find_map(caveat).or_else(for_larger).or_else(|| self.unasked(test))
     }
 
@@ -191,19 +175,24 @@ impl Store<'_> {
         has_step.then(|| Obstacle::Target(why.to_string()))
     }
 
-    /// Returns an obstacle if a larger cluster might meet all these needs, and this one doesn't.
-    fn too_few_nodes(&self, needs: &[Need]) -> Option<Obstacle> {
-        let mut nodes = None;
-        for need in needs.iter().filter(|need| !self.meets(&[**need])) {
+    /// Returns an obstacle if these needs are meant for such a store, but its cluster is too small, or it lacks
+    /// a failover. Any other unmet need means that they are for another kind of store.
+    fn shortfall(&self, needs: &[Need]) -> Option<Obstacle> {
+        let Variant { description, base, .. } = self.variant;
+        let has_leader = description.general.leaders.is_one() && base.target.nodes > 1;
+
+        let (mut nodes, mut lack) = (None, None);
+        for need in needs {
+            let Err(refusal) = check_need(*need, self.variant, self.calibration) else { continue };
             match need {
                 Need::Minority => nodes = Some(3),
                 Need::Peers => nodes = nodes.or(Some(2)),
-                // Only a larger cluster could show these.
-                Need::KnownLeader | Need::Failover | Need::FailoverByCut => {}
+                Need::KnownLeader | Need::Failover | Need::FailoverByCut => lack = Some(refusal),
                 _ => return None,
             }
         }
-        nodes.map(needs_nodes)
+        let lack = lack.filter(|_| has_leader).map(|why| Obstacle::Target(why.to_string()));
+        nodes.map(needs_nodes).or(lack)
     }
 
     fn meets(&self, needs: &[Need]) -> bool {
@@ -249,7 +238,7 @@ impl Store<'_> {
         copies.into_iter().map(|faults| StepTemplate { faults, ..step.clone() }).collect()
     }
 
-    /// Returns whether a test requires progress, because the store has shown a failover.
+    /// Returns whether a test requires progress, because the store owes a failover.
     fn infers_progress(&self, test: &Test) -> bool {
         self.calibration.survives_a_loss
             && self.variant.why_no_progress().is_none()
@@ -267,6 +256,8 @@ impl Store<'_> {
 
         let until_failover = if base.target.nodes == 1 {
             json!({ "for": "1s" })
+        } else if !self.variant.fails_over() {
+            json!({ "for": "2s" })
         } else if has_leader {
             json!({ "until": { "other-leader": true }, "at-most": limit("20s") })
         } else if base.workload.is_commands() || !description.general.leaders.is_one() {
@@ -297,6 +288,7 @@ impl Store<'_> {
             ("until-failover", until_failover),
             ("peers", json!(if talks_to_peers { "peers" } else { "$widest-scope" })),
             ("patience", patience),
+            ("long-lease", json!((2 * self.calibration.startup.0 / 1000 + 2000).min(LEASE_MAX_MS))),
         ];
         variables.into_iter().map(|(name, value)| (name.to_string(), vec![value])).collect()
     }

@@ -10,7 +10,7 @@ use splitbrain_runner::batch::selection::{Globs, Part};
 
 use super::selection::Selection;
 use super::survey::{Outcome, Outcomes, Survey};
-use super::{Extent, StandardSuite, is_baseline};
+use super::{Draws, Extent, StandardSuite, is_baseline};
 use crate::plans::calibration::Failover;
 use crate::plans::space::Space;
 use crate::subject::Variant;
@@ -41,6 +41,7 @@ impl StandardSuite {
             failover,
             repeat: 1,
             seed: None,
+            draws: Draws::new(),
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
             latest: Default::default(),

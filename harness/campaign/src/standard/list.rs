@@ -64,6 +64,7 @@ pub(crate) struct Test {
     pub name: String,
     is: Vec<String>,
     pub measures: Option<Measurement>,
+    pub(super) insists: bool,
     pub(super) for_each: Option<Role>,
     pub(super) needs: Vec<Need>,
     pub(super) uses: Option<Resource>,
@@ -103,13 +104,15 @@ impl Test {
         // A partition without a failover only matters if a kill has one.
         let is_kill_for_cut = self.measures == Some(Measurement::Failover(Cause::Kill))
             && other.measures == Some(Measurement::Failover(Cause::Cut));
-        is_kill_for_cut || (self.measures.is_some() && self.stage() < other.stage())
+        let insists_for = self.insists && self.measures == other.measures && !other.insists;
+        is_kill_for_cut || insists_for || (self.measures.is_some() && self.stage() < other.stage())
     }
 
     /// Returns the test's stage. A test is planned once all earlier stages have ended.
     pub(super) fn stage(&self) -> u8 {
         match self.measures {
             Some(Measurement::Baseline) => 0,
+            Some(_) if self.insists => 2,
             Some(Measurement::Failover(Cause::Cut | Cause::Kill)) => 1,
             // A store that fails over automatically may reject a promotion.
             Some(Measurement::Failover(Cause::Promotion)) => 2,

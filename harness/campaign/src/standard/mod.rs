@@ -8,13 +8,14 @@
 //!
 //! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `coverage` spreads the
 //! workloads over them. `configuration` draws what varies between them, and `rest` goes on after one has failed
-//! early. `survey` decides which are due, and `selection` which of those this machine
+//! early. `failover` says what the store owes. `survey` decides which tests are due, and `selection` which of those this machine
 //! runs. `reuse` lets earlier measurements stand in for the first tests. [`StandardSuite`] hands the
 //! tests to a suite's schedule, which a search runs too; see `for_search`.
 
 mod configuration;
 mod coverage;
 mod estimate;
+mod failover;
 mod fit;
 mod for_search;
 pub(crate) mod list;
@@ -35,19 +36,20 @@ use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{
-    Cause, Diagnostic, Numbered, RunId, RunRecord, RunRole, StandardScope, SuitePlan, TestId,
-    Untested, Waiver,
+    Cause, Diagnostic, Numbered, Obstacle, RunId, RunRecord, RunRole, StandardScope, SuitePlan,
+    TestId, Untested, Waiver,
 };
 use splitbrain_runner::batch::selection::{Globs, Part};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
+pub use self::configuration::Draws;
 use self::coverage::Coverage;
 pub(crate) use self::estimate::{Estimate, Priority};
 pub(crate) use self::for_search::Measured;
 use self::list::{Instance, Measurement, TESTS, Test, instances};
 use self::selection::Selection;
-use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_id};
+use self::survey::{Basis, Outcome, Outcomes, ReadyTest, Survey, test_id};
 use super::campaign::Proposal;
 use super::plans::calibration::Failover;
 use super::plans::catalog::{Catalog, size_name};
@@ -72,6 +74,8 @@ pub struct StandardSuite {
     repeat: u32,
     /// The seed that draws the tests' configurations. Without one, they have the usual configuration.
     seed: Option<Seed>,
+    /// The stored draws that replace the seed's.
+    draws: Draws,
     /// The earlier outcomes that stand in for measuring tests.
     reused: Outcomes,
     /// The cached result of `assumed_surveys`.
@@ -120,7 +124,7 @@ impl StandardSuite {
         let catalog = Catalog::load(&subject, None)?;
         let space =
             Space { subject, catalog, workloads: Vec::new(), file_operations: BTreeSet::new() };
-        check_skips(&space)?;
+        check_exploration(&space)?;
 
         let selection = Selection { only: Globs::new(only), part };
         let suite = StandardSuite {
@@ -130,6 +134,7 @@ impl StandardSuite {
             failover: None,
             repeat,
             seed: None,
+            draws: Draws::new(),
             reused: Outcomes::new(),
             assumed: OnceLock::new(),
             latest: Default::default(),
@@ -283,8 +288,8 @@ impl StandardSuite {
         Some(Estimate { tests: runs.len(), overhead, failover, clusters })
     }
 
-    /// Records in `plan` what the `finished` runs covered. Anything that this machine or a missing
-    /// failover ruled out prevents a pass, unless it is `waived`. `without_images` lists the image
+    /// Records in `plan` what the `finished` runs covered. A missing failover prevents a pass, and so
+    /// does anything that this machine ruled out, unless it is `waived`. `without_images` lists the image
     /// tests that found nothing to test.
     pub(crate) fn conclude(
         &self,
@@ -302,9 +307,8 @@ impl StandardSuite {
             let without_images: Vec<_> = without_images.map(|(_, why)| why.clone()).collect();
             scope.untested.extend(without_images);
 
-            let needed = scope.untested.iter().filter_map(|untested| untested.obstacle.waiver());
-            for waiver in needed.filter(|waiver| !waived.contains(waiver)) {
-                plan.add_gap(Cause::FaultMissed, waiver.request());
+            for why in scope.untested.iter().filter_map(|it| it.obstacle.objection(waived)) {
+                plan.add_gap(Cause::FaultMissed, why);
             }
             if has_runs {
                 plan.standard.push(scope);
@@ -354,7 +358,8 @@ impl StandardSuite {
 
     /// Returns a hash of everything that decides the tests.
     pub(crate) fn fingerprint(&self) -> String {
-        self.space.subject.fingerprint(&format!("{:?} {}", self.selection.only, self.repeat))
+        let options = format!("{:?} {} {:?}", self.selection.only, self.repeat, self.draws);
+        self.space.subject.fingerprint(&options)
     }
 
     /// Returns the selected runs in all parts, if the store uses every resource.
@@ -367,25 +372,25 @@ impl StandardSuite {
         tests.flat_map(|test| self.run_ids(&test)).collect()
     }
 
-    /// Drops the untested items that `only` does not select.
+    /// Drops the untested items that `only` does not select. Every selection owes the failovers that it measured.
     fn retain_selected(&self, scope: &mut StandardScope) {
-        scope.untested.retain(|Untested { name, .. }| {
+        scope.untested.retain(|Untested { name, obstacle, .. }| {
             let test = TestId {
                 guarantee: scope.guarantee.clone(),
                 name: name.clone(),
                 is_standard: true,
             };
             self.selection.only.matches(&test.to_string())
+                || matches!(obstacle, Obstacle::Failover(_))
         });
     }
 
     fn assumed_surveys(&self) -> &[Survey] {
         self.assumed.get_or_init(|| {
-            let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed()));
-            let outcomes = outcomes.collect();
-            let survey = |variant| {
-                Survey::new(&self.space, variant, &outcomes, Some(FAILOVER_ASSUMED), None)
-            };
+            let outcome = Outcome { failover: Some(FAILOVER_ASSUMED), ..Outcome::assumed() };
+            let outcomes = self.names().into_iter().map(|name| (name, outcome)).collect();
+            let basis = Basis { failover: outcome.failover, seed: Seed(0), draws: Draws::new() };
+            let survey = |variant| Survey::new(self, variant, &outcomes, &basis);
             self.space.subject.variants.iter().map(survey).collect()
         })
     }
@@ -403,7 +408,10 @@ impl StandardSuite {
             return survey.clone();
         }
 
-        let survey = Survey::new(&self.space, variant, &outcomes, self.failover, self.seed);
+        let dealt = self.seed.map(|seed| configuration::deal(&self.space, variant, seed));
+        let draws = dealt.into_iter().flatten().chain(self.draws.clone()).collect();
+        let basis = Basis { failover: self.failover, seed: self.seed.unwrap_or(Seed(0)), draws };
+        let survey = Survey::new(self, variant, &outcomes, &basis);
         latest.insert(variant.name.clone(), (outcomes, survey.clone()));
         survey
     }
@@ -458,9 +466,9 @@ impl ReadyTest {
     fn plan(&self, space: &Space, variant: &Variant, id: RunId, seed: Seed) -> Proposal {
         let seed = Some(seed.child(&id.to_string()));
         let plan = space.plan(Run { name: self.template.name.clone(), seed, ..self.run.clone() });
-        let drawn = self.configuration.describe(&self.run);
+        let draw = self.configuration.draw_in(&self.run);
         let mut plan =
-            PlannedRun { observes: self.observes, drawn, ..plan.expect("the test was validated") };
+            PlannedRun { observes: self.observes, draw, ..plan.expect("the test was validated") };
         space.subject.assign(id, &mut plan);
 
         let load =
@@ -476,8 +484,10 @@ impl ReadyTest {
     }
 }
 
-/// Checks that each name under a guarantee's `skip` means something.
-pub(crate) fn check_skips(space: &Space) -> anyhow::Result<()> {
+/// Checks the values under `vary`, and that each name under a guarantee's `skip` means something.
+pub(crate) fn check_exploration(space: &Space) -> anyhow::Result<()> {
+    configuration::check_variations(space).map_err(usage)?;
+
     let tests: Vec<Instance> = space.subject.variants.iter().flat_map(instances).collect();
     let is_known = |name: &String| {
         name == PROGRESS

@@ -66,7 +66,7 @@ impl StandardSuite {
 
         let id = run.id.with_role(RunRole::Rest);
         let mut proposal = ReadyTest { run: rest, ..test.clone() }.plan(&space, variant, id, seed);
-        proposal.plan.drawn.push(format!("no {kind}"));
+        proposal.plan.draw.without = Some(kind);
         Some(proposal)
     }
 }

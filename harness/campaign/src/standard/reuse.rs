@@ -13,7 +13,7 @@ use splitbrain_record::{
 };
 use splitbrain_runner::suite::Run;
 
-use super::list::instances;
+use super::list::{Instance, instances};
 use super::survey::{Outcome, Outcomes, test_id};
 use super::{FAILOVER_ASSUMED, StandardSuite};
 use crate::suite::earlier::Earlier;
@@ -67,7 +67,10 @@ impl StandardSuite {
         let subject = &self.space.subject;
         let mut tests = Vec::new();
         for variant in &subject.variants {
-            let measuring = instances(variant).filter(|test| test.template.measures.is_some());
+            // A failover that a rebuilt store has missed once must be seen again.
+            let is_reusable =
+                |test: &Instance| test.template.measures.is_some() && !test.template.insists;
+            let measuring = instances(variant).filter(is_reusable);
             tests.extend(measuring.map(|test| test_id(subject, variant, &test)));
         }
         tests
@@ -166,6 +169,7 @@ fn without_noise(new: Outcome, old: Outcome) -> Outcome {
     Outcome {
         failover: steady(new.failover, old.failover, micros),
         convergence: steady(new.convergence, old.convergence, micros),
+        startup: old.startup,
         latency: steady(new.latency, old.latency, |latency| latency.0),
         rate_limit: steady(new.rate_limit, old.rate_limit, u64::from),
         ..new

@@ -34,6 +34,11 @@ impl Selection {
         is_needed || (self.only.matches(name) && self.is_in_part(subject, name))
     }
 
+    /// Returns whether the user has picked out this test, and not just selected all.
+    pub(super) fn names(&self, name: &str) -> bool {
+        self.only.matches(name) && !self.only.matches("")
+    }
+
     /// Returns whether a test belongs to this machine's share. Every part measures the store for
     /// itself, so only the other tests are divided. The shares don't depend on those measurements.
     pub(super) fn is_in_part(&self, subject: &Subject, name: &str) -> bool {

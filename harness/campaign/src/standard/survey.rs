@@ -16,8 +16,10 @@ use splitbrain_record::{
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
 
-use super::configuration::{self, Configuration, LARGE};
+use super::StandardSuite;
+use super::configuration::{self, Configuration, Draws, LARGE};
 use super::coverage::Coverage;
+use super::failover::Takeovers;
 use super::fit::{Fitted, Store};
 use super::list::{self, Instance, Measurement, Resource, TESTS, Test};
 use crate::plans::calibration::{
@@ -32,6 +34,9 @@ use crate::subject::{PROGRESS, Subject, Variant};
 pub struct Outcome {
     pub(crate) result: RunResult,
     pub(crate) latency: Option<Micros>,
+    /// How long the cluster took to start.
+    #[serde(default)]
+    pub(crate) startup: Micros,
     pub(crate) rate_limit: Option<u32>,
     pub(crate) failover: Option<Time>,
     /// Whether the store went on during every fault that waited for it to do so.
@@ -56,6 +61,7 @@ impl Outcome {
             result: record.result,
             went_on: !waits.is_empty() && waits.iter().all(|wait| **wait == WaitResult::Met),
             latency: record.latency.p50,
+            startup: record.load_began,
             rate_limit: rate_limit(record),
             failover: failover_time(record, subject.variants[0].description.reports_leader()),
             convergence: convergence_time(record),
@@ -70,6 +76,7 @@ impl Outcome {
         Outcome {
             result: RunResult::Pass,
             latency: None,
+            startup: Micros(0),
             rate_limit: None,
             failover: None,
             went_on: true,
@@ -109,6 +116,11 @@ impl ReadyTest {
         let mut ends = self.run.possible_faults().filter_map(|spec| spec.schedule.until.as_ref());
         ends.any(|until| until.other_leader)
     }
+
+    /// Like `awaits_new_leader`. If the store reports no leader, its writes show that another node took over.
+    pub(super) fn awaits_takeover(&self) -> bool {
+        self.run.possible_faults().any(|spec| spec.schedule.until.is_some())
+    }
 }
 
 /// The standard suite for one guarantee, as far as we can plan it yet.
@@ -124,16 +136,24 @@ pub(crate) struct Survey {
     pub(super) coverage: Coverage,
 }
 
+/// What a survey takes as given.
+pub(super) struct Basis {
+    /// A failover time that replaces the measured one.
+    pub failover: Option<Time>,
+    pub seed: Seed,
+    /// A test that has no draw keeps its usual form.
+    pub draws: Draws,
+}
+
 impl Survey {
-    /// Plans stage after stage, until one has not ended. A failover time that is `given` replaces
-    /// the measured one. Without a `seed`, every test has the usual configuration.
-    pub(crate) fn new(
-        space: &Space,
+    /// Plans stage after stage, until one has not ended.
+    pub(super) fn new(
+        suite: &StandardSuite,
         variant: &Variant,
         outcomes: &Outcomes,
-        given: Option<Time>,
-        seed: Option<Seed>,
+        basis: &Basis,
     ) -> Survey {
+        let space = &suite.space;
         let scope = StandardScope {
             guarantee: guarantee_name(&space.subject, variant),
             tests: Vec::new(),
@@ -147,7 +167,6 @@ impl Survey {
         let mut survey =
             Survey { tests: Vec::new(), failover: None, scope, images: None, coverage };
 
-        let drawn = seed.map(|seed| configuration::deal(space, variant, seed)).unwrap_or_default();
         let mut by_stage: Vec<&Test> = TESTS.iter().collect();
         by_stage.sort_by_key(|test| test.stage());
         for stage in by_stage.chunk_by(|test, next| test.stage() == next.stage()) {
@@ -161,39 +180,49 @@ impl Survey {
                 break;
             }
 
-            let failover = given
-                .map_or_else(|| failover(&measured, survey.awaits_new_leader()), Failover::Given);
-            match stage[0].measures {
-                Some(Measurement::Failover(Cause::Promotion)) if failover != Failover::Missing => {
-                    continue;
-                }
-                Some(_) => {}
-                None => survey.set_failover(failover, variant),
+            if stage[0].measures.is_none() {
+                let measured = || failover(&measured, variant, survey.awaits_new_leader());
+                let failover = basis.failover.map_or_else(measured, Failover::Given);
+                survey.failover = Some(failover);
+                survey.scope.failover =
+                    (failover != Failover::NotMeasurable).then(|| failover.describe());
             }
 
+            let takeovers = Takeovers::new(&survey.tests, outcomes, variant);
             let latency = baseline.and_then(|baseline| baseline.latency);
             let rate_limit = baseline.and_then(|baseline| baseline.rate_limit);
             let convergence = measured.iter().filter_map(|(_, test)| test.convergence).max();
             let calibration = Calibration {
                 convergence,
-                survives_a_loss: measured.iter().any(|(measurement, outcome)| {
-                    *measurement == Measurement::Failover(Cause::Kill) && outcome.went_on
-                }),
+                // Without any failover, the suite is already undecided, and the target may be wrong.
+                survives_a_loss: takeovers.has_any() || stage.iter().any(|test| test.insists),
+                startup: baseline.map_or(Micros(0), |baseline| baseline.startup),
                 rate_limit,
                 resources: survey.scope.resources,
                 ..Calibration::new(survey.failover, latency)
             };
             for test in stage.iter().flat_map(|test| test.instances(variant)) {
-                let usual = Configuration::usual(&test, variant, Seed(0));
-                let store = Store { space, variant, calibration, configuration: &usual };
-                let (store, fitted) =
-                    store.fit_drawn(&test, drawn.get(&test.name()), &survey.coverage);
-                survey.add(&test, &store, fitted, outcomes);
+                let name = test_name(&space.subject, variant, &test);
+                if !takeovers.call_for(test.template, variant, suite.selection.names(&name)) {
+                    continue;
+                }
+
+                let configuration = &match basis.draws.get(&name) {
+                    Some(draw) => {
+                        let seed = basis.seed.child(&variant.name).child(&test.name());
+                        Configuration::new(&test, variant, draw.clone(), seed)
+                            .expect("it was checked")
+                    }
+                    None => Configuration::usual(&test, variant, Seed(0)),
+                };
+                let store = Store { space, variant, calibration, configuration };
+                survey.add(&test, &store, store.fit(&test, &survey.coverage), outcomes);
             }
         }
 
-        if seed.is_some() && survey.failover.is_some() {
-            survey.list_lost_size(&drawn);
+        survey.scope.untested.extend(Takeovers::new(&survey.tests, outcomes, variant).untested());
+        if variant.name == space.subject.variants[0].name {
+            survey.scope.untested.extend(space.subject.excluded.iter().cloned());
         }
         survey.list_workloads(space, variant);
         survey.list_unchecked(variant);
@@ -201,46 +230,14 @@ impl Survey {
     }
 
     /// Returns what the planned tests measured, or `None` if one of them has not ended.
-    fn measurements(&self, outcomes: &Outcomes) -> Option<Vec<(Measurement, Outcome)>> {
-        let measured =
-            |test: &ReadyTest| Some((test.template.measures?, *outcomes.get(&test.run.name)?));
+    fn measurements(&self, outcomes: &Outcomes) -> Option<Vec<(&'static Test, Outcome)>> {
+        let measured = |test: &ReadyTest| Some((test.template, *outcomes.get(&test.run.name)?));
         self.tests.iter().map(measured).collect()
     }
 
     /// Returns whether some planned fault lasts until another node takes over.
     fn awaits_new_leader(&self) -> bool {
         self.tests.iter().any(ReadyTest::awaits_new_leader)
-    }
-
-    fn set_failover(&mut self, failover: Failover, variant: &Variant) {
-        self.failover = Some(failover);
-        self.scope.failover = (failover != Failover::NotMeasurable).then(|| failover.describe());
-
-        // A leader that still reaches its coordinator may rightly stay in office.
-        let must_yield = variant.description.reports_leader()
-            && variant.services().is_empty()
-            && variant.why_no_progress().is_none();
-        let has_cut = self.tests.iter().any(|test| {
-            test.template.measures == Some(Measurement::Failover(Cause::Cut))
-                && test.awaits_new_leader()
-        });
-
-        let (name, is_partial, why) = match failover {
-            // A store with a fixed leader has no use for epochs.
-            Failover::Missing if variant.description.status.epoch.is_some() => (
-                "failover",
-                false,
-                "no node took over, although the status has an epoch; check that the other nodes can vote",
-            ),
-            Failover::Measured(Cause::Kill, _) if must_yield && has_cut => (
-                "partition",
-                true,
-                "no node took over from a leader that was cut off, although one did after a kill",
-            ),
-            _ => return,
-        };
-        let obstacle = Obstacle::Failover(why.to_string());
-        self.scope.untested.push(Untested { name: name.to_string(), is_partial, obstacle });
     }
 
     fn add(&mut self, test: &Instance, store: &Store<'_>, fitted: Fitted, outcomes: &Outcomes) {
@@ -286,17 +283,6 @@ impl Survey {
         });
     }
 
-    /// Lists the large cluster as not tested, if no test that has `drawn` it could run with it.
-    fn list_lost_size(&mut self, drawn: &BTreeMap<String, Configuration>) {
-        let was_drawn = drawn.values().any(|configuration| configuration.nodes == LARGE);
-        if was_drawn && self.tests.iter().all(|test| test.configuration.nodes != LARGE) {
-            let why = "the tests that drew that size could not run with it".to_string();
-            let name = format!("{LARGE} nodes");
-            let obstacle = Obstacle::Target(why);
-            self.scope.untested.push(Untested { name, is_partial: false, obstacle });
-        }
-    }
-
     /// Lists the checks that the target rules out in every test.
     fn list_unchecked(&mut self, variant: &Variant) {
         let mut unchecked = Vec::new();
@@ -319,6 +305,12 @@ impl Survey {
         }
         if has_replicas && lacks(Need::Snapshots) {
             unchecked.push(("installing a snapshot", "the target has no `snapshots`"));
+        }
+
+        if variant.guarantee.nodes.is_empty() && !lacks(Need::Minority) && variant.sizes[0] < LARGE
+        {
+            let why = "no guarantee under `explore` lists that size, as in `nodes: [3, 5]`";
+            unchecked.push(("5 nodes", why));
         }
 
         // Each test then hits other nodes, and none is missing from the list.
@@ -353,23 +345,23 @@ impl Survey {
     }
 }
 
-/// Lists the values in the target's `vary` that none of these `tests` has.
+/// Lists the sizes, and the values in the target's `vary`, that none of these `tests` has.
 pub(super) fn undrawn(subject: &Subject, variant: &Variant, tests: &[&ReadyTest]) -> Vec<Untested> {
     let targets = tests.iter().filter_map(|test| test.run.target.as_ref());
     let had: BTreeSet<(String, String)> =
         targets.flat_map(|target| target.with_defaults(&subject.kinds).all_settings()).collect();
 
-    let mut untested = Vec::new();
-    for (setting, values) in subject.varied_settings(variant) {
-        for value in values {
-            let name = format!("{setting}={value}");
-            if !had.contains(&(setting.clone(), value)) {
-                let obstacle = Obstacle::Target("no test that ran drew that value".to_string());
-                untested.push(Untested { name, is_partial: false, obstacle });
-            }
-        }
+    let mut sizes = configuration::sizes(variant);
+    sizes.retain(|size| tests.iter().all(|test| test.configuration.nodes != *size));
+    let mut names: Vec<String> = sizes.iter().map(|size| format!("{size} nodes")).collect();
+    for (setting, mut values) in subject.varied_settings(variant) {
+        values.retain(|value| !had.contains(&(setting.clone(), value.clone())));
+        names.extend(values.iter().map(|value| format!("{setting}={value}")));
     }
-    untested
+
+    let obstacle = Obstacle::Target("no test that ran drew that value".to_string());
+    let untested = |name| Untested { name, is_partial: false, obstacle: obstacle.clone() };
+    names.into_iter().map(untested).collect()
 }
 
 /// Returns the outcomes that a guarantee's survey depends on: the measurements, and the tests that left a gap.
@@ -402,7 +394,7 @@ fn guarantee_name(subject: &Subject, variant: &Variant) -> Option<String> {
 }
 
 /// Combines the resources that the measuring tests saw in use. The baseline comes first.
-fn resources(measured: &[(Measurement, Outcome)]) -> Resources {
+fn resources(measured: &[(&Test, Outcome)]) -> Resources {
     let combine = |all: Resources, seen: Resources| Resources {
         peer_links: all.peer_links.max(seen.peer_links),
         connections: all.connections.max(seen.connections),
@@ -415,12 +407,17 @@ fn resources(measured: &[(Measurement, Outcome)]) -> Resources {
 }
 
 /// Returns the failover time for the first cause that worked.
-fn failover(measured: &[(Measurement, Outcome)], awaited_new_leader: bool) -> Failover {
+fn failover(
+    measured: &[(&Test, Outcome)],
+    variant: &Variant,
+    awaited_new_leader: bool,
+) -> Failover {
     let mut times = BTreeMap::new();
-    for (measurement, outcome) in measured {
-        if let Measurement::Failover(cause) = measurement {
-            times.insert(*cause, outcome.failover);
-        }
+    for (test, outcome) in measured {
+        let Some(Measurement::Failover(cause)) = test.measures else { continue };
+        // The later tests only cut the links between the nodes.
+        let was_wider = test.insists && cause == Cause::Cut && !variant.services().is_empty();
+        times.insert(cause, outcome.failover.filter(|_| !was_wider));
     }
 
     if let Some((cause, time)) = times.iter().find_map(|(cause, time)| Some((*cause, (*time)?))) {

@@ -155,24 +155,20 @@ fn each_node_is_hit_if_the_leader_is_unknown() {
     assert!(["n1", "n2", "n3"].iter().all(|node| partitions.contains(node)), "{partitions}");
 }
 
+fn owes_a_failover(survey: &Survey) -> bool {
+    survey.scope.untested.iter().any(|test| matches!(test.obstacle, Obstacle::Failover(_)))
+}
+
 #[test]
-fn a_store_that_fails_over_after_a_kill_must_do_so_after_a_partition() {
-    let survey = |keys| {
-        let used = Resources::default();
-        after(small(keys), &[passed(used), passed(used), Outcome::assumed()])
-    };
-    let is_demanding = |survey: &Survey| {
-        let test = survey.tests.iter().find(|test| test.run.name == "long-partition").unwrap();
-        let mut obstacles = survey.scope.untested.iter().map(|test| &test.obstacle);
-        (test.run.progress, obstacles.any(|obstacle| obstacle.waiver() == Some(Waiver::Failover)))
-    };
+fn a_store_that_fails_over_in_one_way_must_do_so_in_the_other() {
+    let (seen, missed) = (passed(Resources::default()), Outcome::assumed());
+    for (outcomes, cause) in [([seen, missed, seen], "kill"), ([seen, seen, missed], "partition")] {
+        let survey = after(small("nodes: 3"), &outcomes);
 
-    let usual = survey("nodes: 3");
-    assert!(faults(&usual, "long-partition").contains("other-leader"));
-    assert_eq!(is_demanding(&usual), (true, true));
-
-    let opted_out = survey("explore: { guarantees: [{ skip: { progress: it waits } }] }");
-    assert_eq!(is_demanding(&opted_out), (false, false));
+        let last = &survey.tests.last().unwrap().run;
+        assert_eq!((&last.name, last.progress), (&format!("failover-after-{cause}"), true));
+        assert!(owes_a_failover(&survey));
+    }
 }
 
 #[test]
@@ -184,14 +180,24 @@ fn the_walk_leaves_out_the_crashes_that_a_store_does_not_survive() {
 }
 
 #[test]
-fn a_store_with_epochs_must_fail_over() {
-    let needs_waiver = |keys| {
-        let untested = after(small(keys), &[Outcome::assumed(); 3]).scope.untested;
-        untested.iter().any(|test| test.obstacle.waiver() == Some(Waiver::Failover))
-    };
+fn only_the_target_can_excuse_a_missing_failover() {
+    let survey = |keys| after(small(keys), &[Outcome::assumed(); 3]);
 
-    assert!(needs_waiver("epoch: /term"));
-    assert!(!needs_waiver("nodes: 3"));
+    assert!(owes_a_failover(&survey("nodes: 3")));
+    assert!(!owes_a_failover(&survey("failover: none")));
+
+    let manual = survey("failover: operator, promote: { POST: / }");
+    assert!(!owes_a_failover(&manual) && !faults(&manual, "kill").contains("other-leader"));
+    assert!(faults(&manual, "manual-failover").contains("partition"));
+}
+
+#[test]
+fn a_lease_outlasts_a_restart() {
+    let survey = after(rich(), &[Outcome { startup: Micros(3_000_000), ..Outcome::assumed() }]);
+
+    let kill = &survey.tests[1].run;
+    assert!(kill.alongside.iter().any(|workload| workload.describe().contains("of 8000 ms")));
+    assert!(faults(&survey, "kill").contains("node: all"));
 }
 
 /// Returns the built-in store's target, with a task and without its list of workloads.
@@ -489,26 +495,45 @@ fn a_value_is_listed_unless_a_test_that_ran_has_drawn_it() {
 }
 
 #[test]
-fn a_failure_is_not_rerun_with_another_value_than_it_drew() {
-    let suite = standard(small("explore: { vary: { sync: [a, b] } }"));
-    let is_accepted = |drawn: &str| {
-        let before = [("pause".to_string(), vec![drawn.to_string()])].into();
-        suite.check_draws(Seed(1), &before).is_ok()
+fn a_stored_draw_outlives_its_line_in_vary_but_not_its_size() {
+    let with = |draw: &str| {
+        let draws = [("pause".to_string(), serde_json::from_str(draw).unwrap())].into();
+        standard(small("nodes: 3")).with_draws(draws)
     };
 
-    assert_ne!(is_accepted("sync=a"), is_accepted("sync=b"));
-    assert!(is_accepted("5 nodes"));
+    let suite = with(r#"{ "set": { "sync": "a" } }"#).unwrap().with_seed(Seed(1));
+    let outcomes = suite.names().into_iter().zip([passed(Resources::default()); 3]).collect();
+    let (pause, _) = suite
+        .due(&outcomes, Seed(1))
+        .tests
+        .into_iter()
+        .find(|(it, _)| it.plan.name() == "pause")
+        .unwrap();
+    assert_eq!(pause.plan.target.all_settings()["sync"], "a");
+    assert!(with(r#"{ "nodes": 5 }"#).is_err());
 }
 
 #[test]
-fn the_walk_has_five_nodes_unless_the_target_has_a_size_and_the_measurements_never_do() {
-    let free = drawn("about: kv", 1);
-    let walk = free.tests.iter().find(|test| test.run.name == "walk").unwrap();
-    assert_eq!(size(walk), 5);
-    assert!(walk.configuration.describe(&walk.run).contains(&"5 nodes".to_string()));
-    assert!(free.tests[..3].iter().all(|test| size(test) == 3));
+fn the_walk_has_five_nodes_if_the_target_lists_them_and_the_measurements_never_do() {
+    let listed = drawn("explore: { guarantees: [nodes: [3, 5]] }", 1);
+    let walk = listed.tests.iter().find(|test| test.run.name == "walk").unwrap();
+    assert_eq!((size(walk), walk.configuration.draw.nodes), (5, Some(5)));
+    assert!(listed.tests[..3].iter().all(|test| size(test) == 3));
 
-    assert!(drawn("nodes: 3", 1).tests.iter().all(|test| size(test) == 3));
+    let unlisted = drawn("about: kv", 1);
+    assert!(unlisted.tests.iter().all(|test| size(test) == 3));
+    assert!(why_untested(&unlisted, "5 nodes").unwrap().contains("nodes: [3, 5]"));
+}
+
+#[test]
+fn a_guarantee_never_runs_at_a_size_that_it_excludes() {
+    let target = small("explore: { guarantees: [{ name: alone, nodes: [1] }, { nodes: [5, 3] }] }");
+    let given = Given { settings: ["nodes".to_string()].into(), ..Given::default() };
+
+    let suite = StandardSuite::new(subject(target, given), &[], 1, None).unwrap();
+
+    assert_eq!(first_plans(&suite).len(), 1);
+    assert!(suite.untestable().iter().any(|untested| untested.name == "the guarantee alone"));
 }
 
 #[test]

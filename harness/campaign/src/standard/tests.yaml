@@ -7,10 +7,11 @@
 #
 #   is          the search's names for the test's faults. A guarantee's `skip` accepts them too.
 #   measures    what the later tests learn from this one
+#   insists     whether the test repeats a measurement that saw no failover
 #   uses        a resource without which the faults can't affect a store
 #   size        `any` if the seed may draw the cluster's size. One of the tests with `large` gets five nodes.
 #   any-of      a kind of fault that only has to take effect once, because it may find nothing to act on
-#   progress    what a store that has shown a failover must also have, for the test to require progress
+#   progress    what a store that owes a failover must also have, for the test to require progress
 #   otherwise   the faults to use if the guarantee excepts every step, as it may for the leader
 #   images      how long to test crash images at least, instead of running any steps
 #   needs       what the store must have for a test or a step to make sense
@@ -22,7 +23,9 @@
 #   $each                 the leader. If the store reports none, the step is repeated for each node.
 #   $it                   the process that a copy is for. $its-leader, $its-follower and $server refer to it too.
 #   $every-node           the fault is copied for each node, so that each copy has its own evidence
-#   $until-failover       until another node leads or, if the store reports no leader, until writes go on
+#   $until-failover       until another node leads or, if the store reports no leader, until writes go on. Without
+#                         an automatic failover, this is a short time.
+#   $long-lease           a lease in milliseconds that outlasts a restart
 #   $peers                the links between nodes, or the links to services if the nodes use no others
 #   $every-size           the fault is copied for sizes from 3 kB to 50 kB
 #   $each-task            the step is repeated for each of the target's tasks
@@ -32,7 +35,8 @@
 #   $newcomer             the first spare node, if the target `$has-spare`
 #   $slowest-clock        the lowest clock rate that `explore.max-drift` allows
 #
-# If a variable has several options, the first is the usual one, and the seed draws among them; see configuration.rs.
+# If a variable has several options, the first is the usual one, and the seed draws among them. Only `rate`, `timeout`
+# and `snapshots` may have several; see configuration.rs.
 # A test that chooses neither `if-possible` nor `workloads` gets the least tested workloads first; see coverage.rs.
 
 choose:
@@ -41,7 +45,6 @@ choose:
   clients: [18]
   rate: [1R, 0.5R, 2R]
   timeout: [1E + 500ms, 3E + 2s]
-  duration: [30E + 90s]
   snapshots: [false, true]
   begins-old: [false]
   upgrade: [null]
@@ -138,15 +141,16 @@ tests:
     measures: baseline
     choose: { duration: [2s], timeout: [2s], rate: [2R], stop: [at-end] }
 
-  # The second kill is usually too short for a failover. The load must outlast a restart of each node, and we don't
-  # know yet how long that takes.
+  # The second kill is usually too short for a failover. A store that forgets its locks only shows that if a lease
+  # outlasts the restart of all nodes.
   - name: kill
     needs: [store]
     measures: { failover: kill }
-    choose: { duration: [300s] }
+    choose: { if-possible: [[$registers, lock: { ttl-ms: $long-lease, late: 0 }, $without-leases, bounded-reads: {}]] }
     steps:
       - faults: [kill: { node: $each, ...: $until-failover }]
       - faults: [kill: { node: $leader, for: 200ms }]
+      - { repeat: 2, needs: [locks], faults: [kill: { node: all, for: 10ms }] }
     otherwise: [kill: { node: $follower, for: 2s }]
 
   # The new leader is cut off too, so that one slow election doesn't make all later tests longer.
@@ -156,22 +160,46 @@ tests:
     # Locks can't run beside lists, and matter more here.
     choose: { timeout: [3s], if-possible: &locks-first [[$registers, $with-leases, $without-leases]] }
     steps:
-      - needs: [known-leader]
+      - needs: [failover]
         faults:
           - partition: { isolate: leader, scope: $peers, ...: $until-failover }
           - partition: { isolate: source, scope: $peers, trigger: { event: became-leader, delay: 1500ms }, ...: $until-failover }
+      - needs: [known-leader, no-failover]
+        faults: [partition: { isolate: leader, scope: $peers, ...: $until-failover }]
       - needs: [no-known-leader]
         faults: [partition: { isolate: $each, scope: $widest-scope, ...: $until-failover }]
     otherwise: [partition: { isolate: $follower, scope: $peers, for: 3s }]
 
-  # This only runs if no node took over in the last two tests.
-  - name: manual-failover
-    needs: [store]
-    measures: { failover: promotion }
+  # These run if only the other test has seen a failover. They wait until the gate `progress` is broken. A leader that
+  # still reaches its coordinator may rightly stay in office, so this cut is wider.
+  - name: failover-after-kill
+    needs: [store, peers]
+    measures: { failover: kill }
+    insists: true
+    progress: [minority]
     steps:
-      - needs: [known-leader]
-        faults:
-          - kill: { node: leader, ...: $until-failover }
+      - faults: [kill: { node: $each, ...: $until-failover }]
+
+  - name: failover-after-partition
+    needs: [store, peers]
+    measures: { failover: cut }
+    insists: true
+    progress: [minority]
+    steps:
+      - faults: [partition: { isolate: $each, scope: $widest-scope, action: $hold, ...: $until-failover }]
+
+  # This runs if an operator fails over, or if no node took over. The first promotion finds the standbys behind.
+  - name: manual-failover
+    needs: [store, peers, known-leader]
+    measures: { failover: promotion }
+    choose: { until-promoted: [{ until: { other-leader: true }, at-most: 20s }] }
+    steps:
+      - faults:
+          - partition: { isolate: leader, scope: $peers, action: reject, when: $serving, at-most: $patience, for: 1500ms }
+          - kill: { node: source, at: 1s, ...: $until-promoted }
+          - promote: { node: follower, at: 600ms, for: 2s }
+      - faults:
+          - kill: { node: leader, ...: $until-promoted }
           - promote: { node: follower, for: 2s }
 
   # The old version writes for a while, and the audit reads from the new one.
@@ -289,7 +317,6 @@ tests:
       workloads: [2]
       clients: [24]
       timeout: [0.5E + 300ms]
-      duration: [90E + 90s]
       snapshots: [true, false]
       rest: [0.3E]
     steps:
@@ -311,7 +338,6 @@ tests:
       clients: [24]
       rate: [2R]
       timeout: [0.5E + 300ms]
-      duration: [80E + 90s]
       snapshots: [false]
       rest: [0.3E]
       first-write: [{ after: [{ event: became-leader }], event: acknowledged-write, node: leader }]
@@ -351,7 +377,7 @@ tests:
   # see what a transition does to its memory.
   - name: transitions
     size: any
-    choose: &transitions { snapshots: [true], spare: [$has-spare], rate: [2R], duration: [60E + 240s], warm-up: [2s] }
+    choose: &transitions { snapshots: [true], spare: [$has-spare], rate: [2R], warm-up: [2s] }
     at-each-transition: []
 
   - name: transitions-crash
@@ -380,9 +406,6 @@ tests:
     choose: { clients: [48], rate: [0.3R], timeout: [1E + 8s], if-possible: [[$without-leases, $with-leases]] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $widest-scope, action: $hold, for: 1E + 11s }]
-      # A store that fails over after a kill must also replace a leader that can reach nobody.
-      - needs: [failover, no-failover-by-cut]
-        faults: [partition: { isolate: $each, scope: $widest-scope, action: $hold, ...: $until-failover }]
     otherwise: [partition: { isolate: $follower, scope: $widest-scope, action: $hold, for: 1E + 11s }]
 
   # The leader is cut off, and the others are paused until their timers have run out. They then campaign at the same
@@ -390,7 +413,7 @@ tests:
   - name: split-vote
     needs: [store, minority, failover-by-cut]
     any-of: pause
-    choose: { workloads: [2], clients: [24], timeout: [0.5E + 300ms], duration: [60E + 90s], rest: [0.3E] }
+    choose: { workloads: [2], clients: [24], timeout: [0.5E + 300ms], rest: [0.3E] }
     steps:
       - repeat: 5
         faults:
@@ -407,7 +430,6 @@ tests:
       workloads: [2]
       clients: [24]
       timeout: [0.5E + 300ms]
-      duration: [60E + 90s]
       snapshots: [true]
       rest: [0.3E]
       lagging:
@@ -444,7 +466,6 @@ tests:
       clients: [36]
       rate: [2R]
       timeout: [1E + 1s]
-      duration: [30E + 120s]
       snapshots: [true]
       until-done: [{ until: { trigger: { event: fault-active, label: done } } }]
       returns:
@@ -507,7 +528,7 @@ tests:
     needs-first-step: true
     any-of: membership
     size: large
-    choose: { workloads: [3], spare: [true], snapshots: [true], warm-up: [2s], duration: [60E + 240s] }
+    choose: { workloads: [3], spare: [true], snapshots: [true], warm-up: [2s] }
     steps:
       - faults: [membership: { change: replace, node: $follower, for: 4E + 20s }]
       - faults: [membership: { change: return, node: source, for: 2E + 1s }]
@@ -707,7 +728,6 @@ tests:
       workloads: [2]
       clients: [24]
       timeout: [0.5E + 300ms]
-      duration: [60E + 90s]
       snapshots: [true]
       rest: [0.3E]
       rate: [2R]

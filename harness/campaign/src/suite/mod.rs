@@ -4,11 +4,15 @@
 //! to the campaign. We rewrite `summary.json` as each run finishes.
 
 mod budget;
+pub mod choice;
 pub mod earlier;
 mod final_commands;
 mod goals;
 mod in_order;
+mod outstanding;
+pub mod prepare;
 pub(crate) mod schedule;
+pub mod store;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,18 +6,22 @@
 use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
+use chrono::DateTime;
+use splitbrain_faults::schedule::End;
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    Cause, Check, CheckName, Event, EventRecord, Outcome, RunId, RunRecord, RunSetup, TargetRecord,
-    json,
+    Cause, Check, CheckName, Event, EventRecord, FaultKind, Outcome, RequiredEvidence, RunId,
+    RunRecord, RunSetup, TargetRecord, WaitResult, json,
 };
 use splitbrain_runner::evaluate::{evaluate, read_events};
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::pool::signals::Signals;
 use splitbrain_runner::pool::{Executor, FinishedJob, Queue};
 use splitbrain_runner::run::setup;
+use splitbrain_runner::suite::plan::PlannedRun;
 
 /// How long an ordinary run takes.
 pub(super) const RUN: Duration = Duration::from_secs(10);
@@ -30,6 +34,10 @@ pub(super) enum Script {
     MissesFault,
     /// It passes without any fault.
     Idles,
+    /// It passes, but no node takes over.
+    KeepsLeader,
+    /// Its first fault takes effect, and the store then recovers too slowly for the other steps.
+    RecoversSlowly,
     Undecided,
     /// It is undecided, because the machine is too busy.
     Overloaded,
@@ -52,6 +60,7 @@ pub(super) enum Signal {
 #[derive(Clone, Debug)]
 pub(super) struct Started {
     pub id: RunId,
+    pub plan: PlannedRun,
     pub script: Script,
     pub directory: PathBuf,
     /// Whether it ran to its end.
@@ -72,7 +81,7 @@ pub(super) struct Killed;
 
 /// The machine for one command.
 pub(super) struct Machine<'a> {
-    script: RefCell<&'a mut dyn FnMut(&RunId) -> Script>,
+    script: RefCell<&'a mut dyn FnMut(&PlannedRun) -> Script>,
     /// A signal, and how many runs end before it arrives.
     signal: Option<(Signal, usize)>,
     signals: Signals,
@@ -82,7 +91,7 @@ pub(super) struct Machine<'a> {
 
 impl<'a> Machine<'a> {
     pub(super) fn new(
-        script: &'a mut dyn FnMut(&RunId) -> Script,
+        script: &'a mut dyn FnMut(&PlannedRun) -> Script,
         signal: Option<(Signal, usize)>,
     ) -> Self {
         let (script, now) = (RefCell::new(script), Cell::new(Instant::now()));
@@ -118,6 +127,7 @@ struct Running {
     job: Job,
     /// Its position in [`Machine::started`].
     index: usize,
+    date: String,
     began: Instant,
     ends: Instant,
 }
@@ -136,15 +146,16 @@ impl Queue for Jobs<'_, '_> {
 
     fn start(&mut self, job: Job) {
         let id = job.plan.id.clone();
-        let script = self.machine.script.borrow_mut()(&id);
-        write_files(&job, script, false);
+        let script = self.machine.script.borrow_mut()(&job.plan);
+        let (plan, date) = (job.plan.clone(), next_date());
+        write_files(&job, script, &date, false);
 
         let mut started = self.machine.started.borrow_mut();
         let began = self.machine.now();
         let ends = began + if script == Script::Overruns { 100 * RUN } else { RUN };
         let directory = job.directory.path().to_path_buf();
-        self.running.push(Running { job, index: started.len(), began, ends });
-        started.push(Started { id, script, directory, is_finished: false });
+        self.running.push(Running { job, index: started.len(), date, began, ends });
+        started.push(Started { id, plan, script, directory, is_finished: false });
     }
 
     fn wait(&mut self, _limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
@@ -167,10 +178,10 @@ impl Queue for Jobs<'_, '_> {
             }
         }
 
-        let Running { job, index, began, .. } = self.running.remove(next);
+        let Running { job, index, date, began, .. } = self.running.remove(next);
         let started = &mut self.machine.started.borrow_mut()[index];
         started.is_finished = is_finished;
-        let record = Ok(judge(&job, started.script, is_finished));
+        let record = Ok(judge(&job, started.script, &date, is_finished));
         let took = Micros((now.get() - began).as_micros() as u64);
         Ok(Some(FinishedJob { plan: job.plan, directory: job.directory, record, took }))
     }
@@ -184,8 +195,14 @@ impl Queue for Jobs<'_, '_> {
     }
 }
 
-fn judge(job: &Job, script: Script, is_finished: bool) -> RunRecord {
-    let mut record = evaluate(&write_files(job, script, is_finished), &job.directory, Ok(()));
+/// Dates a run. Two real runs never begin within one millisecond of each other.
+fn next_date() -> String {
+    static RUNS: AtomicI64 = AtomicI64::new(0);
+    DateTime::from_timestamp_millis(RUNS.fetch_add(1, Ordering::Relaxed)).unwrap().to_rfc3339()
+}
+
+fn judge(job: &Job, script: Script, date: &str, is_finished: bool) -> RunRecord {
+    let mut record = evaluate(&write_files(job, script, date, is_finished), &job.directory, Ok(()));
     if script == Script::Overloaded && is_finished {
         record.checks.push(Check::new(
             CheckName::Nodes,
@@ -197,36 +214,60 @@ fn judge(job: &Job, script: Script, is_finished: bool) -> RunRecord {
 }
 
 /// Replaces a run's files, and returns its setup.
-fn write_files(job: &Job, script: Script, is_finished: bool) -> RunSetup {
+fn write_files(job: &Job, script: Script, date: &str, is_finished: bool) -> RunSetup {
     let case = match script {
         Script::Fails => "lost-write",
         Script::Stalls => "real-stall",
         Script::Overruns if is_finished => "lost-write",
         Script::Undecided | Script::Overloaded => "fault-without-effect",
-        Script::Passes | Script::MissesFault | Script::Idles | Script::Overruns => "pass",
+        _ => "pass",
     };
     let case =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../reports/judge/tests/runs").join(case);
 
     let mut events = read_events(&case.join("events.jsonl")).unwrap();
-    let RunSetup { id, purpose, target, expectation, .. } =
+    let RunSetup { id, purpose, target, expectation, draw, known, .. } =
         setup(&job.plan, &job.target, job.target_record.clone());
     let Event::Setup(recorded) = &mut events[0].event else {
         panic!("a run begins with its setup")
     };
     let target = TargetRecord { nodes: recorded.target.nodes, ..target };
-    let setup =
-        RunSetup { id, purpose, target, expectation, gates: Vec::new(), ..*recorded.clone() };
+    let (began, gates) = (date.to_string(), Vec::new());
+    let mut setup = RunSetup {
+        id,
+        purpose,
+        began,
+        target,
+        expectation,
+        draw,
+        known,
+        gates,
+        ..*recorded.clone()
+    };
+    if script == Script::RecoversSlowly {
+        setup.evidence = RequiredEvidence::Any(FaultKind::Kill);
+    }
     **recorded = setup.clone();
     if script == Script::Idles {
         recorded.faults = 0;
         events.retain(|record| !matches!(record.event, Event::FaultEnded(_)));
     }
 
+    // The case's one fault stands for all that wait for a failover.
+    let waits = job.plan.faults.iter().any(|fault| matches!(fault.end, End::Until { .. }));
     for record in &mut events {
         if let Event::FaultEnded(fault) = &mut record.event {
             fault.id.0 += u32::from(script == Script::MissesFault);
+            fault.optional |= waits;
+            fault.end_wait = waits.then(|| match script {
+                Script::KeepsLeader => WaitResult::ConditionFalse("n2 still leads".to_string()),
+                _ => WaitResult::Met,
+            });
         }
+    }
+    if script == Script::RecoversSlowly {
+        let event = Event::StepsAbandoned("n2 is still starting".to_string());
+        events.insert(events.len() - 1, EventRecord { event, ..events[events.len() - 1] });
     }
     if !is_finished {
         let last = events.pop().unwrap();

@@ -4,6 +4,7 @@
 
 mod machine;
 mod project;
+mod promises;
 mod proofs;
 mod sequences;
 mod standard;

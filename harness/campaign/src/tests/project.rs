@@ -1,34 +1,35 @@
 //! A user's directory with a store, a suite and results, and the commands that work on it.
 
-use std::cell::Cell;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{RunId, RunResult, SuiteRecord};
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::batch::selection::{Globs, Part};
+use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
 use splitbrain_runner::pool::Executor as _;
-use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::settings::Assignment;
 use splitbrain_runner::suite::{self as suites, Suite};
 use splitbrain_targets::KnownTargets;
 use tempfile::TempDir;
 
 use super::machine::{Killed, Machine, Script, Signal, Started};
 use crate::campaign::log::Log;
-use crate::campaign::request::Request;
 use crate::campaign::{Campaign, merge};
 use crate::explore::{self, Explorer};
 use crate::replay::{Proof, RecordedRun, ReplayPlan, build_with};
 use crate::results;
-use crate::standard::StandardSuite;
-use crate::subject::{Given, Subject};
-use crate::suite::earlier::{Earlier, Failed};
-use crate::suite::{self, Options, SuiteRun};
+use crate::standard::Draws;
+use crate::subject::Subject;
+use crate::suite::choice::{Choice, Session};
+use crate::suite::earlier::Earlier;
+use crate::suite::prepare::{PlannedSuite, prepare};
+use crate::suite::{self, Options, SuiteRun, store};
 
 /// A test's keys, for a run of about 9 s with one fault.
 pub(super) const KILL: &str =
@@ -42,6 +43,9 @@ pub(super) struct Args {
     /// The value for the store's setting `mode`.
     pub mode: Option<String>,
     pub seed: u64,
+    pub draws: Draws,
+    /// Whether the command is `run --failed`.
+    pub is_rerun: bool,
     pub budget: Option<u64>,
     pub part: Option<Part>,
     pub fail_fast: bool,
@@ -49,6 +53,24 @@ pub(super) struct Args {
     pub resume: Option<PathBuf>,
     /// A signal, and how many runs end before it arrives.
     pub signal: Option<(Signal, usize)>,
+}
+
+impl Args {
+    fn choice(&self) -> Choice {
+        Choice {
+            only: self.only.clone(),
+            repeat: 1,
+            set: self
+                .mode
+                .iter()
+                .map(|mode| Assignment::Setting("mode".into(), mode.clone()))
+                .collect(),
+            waive: vec![splitbrain_record::Waiver::Machine],
+            seed: Some(Seed(self.seed)),
+            draws: self.draws.clone(),
+            ..Choice::default()
+        }
+    }
 }
 
 /// What a command did.
@@ -89,17 +111,23 @@ impl Progress for Notes {
 pub(super) struct Project {
     root: TempDir,
     tests: Vec<String>,
-    /// How many commands have run.
-    clock: Cell<u64>,
+    /// Further keys for the suite and for its target, each followed by a comma.
+    pub suite_keys: String,
+    pub target_keys: String,
+    /// The words that start the store.
+    program: String,
 }
 
 impl Project {
     /// Creates a project whose suite has these tests, each in YAML without its braces.
     pub(super) fn new(tests: &[String]) -> Project {
+        let root = tempfile::tempdir().unwrap();
         let project = Project {
-            root: tempfile::tempdir().unwrap(),
+            program: format!("sh {}/store.sh", root.path().display()),
+            root,
             tests: tests.to_vec(),
-            clock: Cell::new(0),
+            suite_keys: "skip: { crash-images: nothing is recorded },".to_string(),
+            target_keys: String::new(),
         };
         project.build("first");
         project
@@ -115,68 +143,68 @@ impl Project {
         fs::write(self.root.path().join("store.sh"), format!("# {version}")).unwrap();
     }
 
+    /// Makes the store an executable, or replaces that executable.
+    pub(super) fn compile(&mut self, version: &str) {
+        let path = self.root.path().join("kv");
+        fs::copy("/bin/sh", &path).unwrap();
+        fs::write(&path, [fs::read(&path).unwrap(), version.into()].concat()).unwrap();
+        self.program = path.display().to_string();
+    }
+
     fn out(&self) -> PathBuf {
         self.root.path().join("runs")
     }
 
     fn suite(&self, args: &Args) -> Suite {
-        let (root, mode) = (self.root.path().display(), args.mode.as_deref().unwrap_or("usual"));
-        let tests: Vec<String> = self.tests.iter().map(|test| format!("{{ {test} }}")).collect();
+        let (program, tests) = (&self.program, self.tests.join(" }, { "));
+        let tests = if tests.is_empty() { tests } else { format!("{{ {tests} }}") };
+        let keys = if args.standard { self.suite_keys.as_str() } else { "" };
         let text = format!(
-            "suite: s\nstandard: {}\ntests: [{}]\ntarget: {{ name: kv, run: 'sh {root}/store.sh {{client}} {{data}} {{mode}}', \
-             set: {{ mode: {mode} }}, driver: cat, can: [atomic-list] }}",
-            args.standard,
-            tests.join(", ")
+            "{{ suite: s, standard: {}, {keys} tests: [{tests}], target: {{ {} name: kv, set: {{ mode: usual }}, \
+             run: '{program} {{client}} {{data}} {{mode}}', driver: cat, can: [atomic-list] }} }}",
+            args.standard, self.target_keys,
         );
         suites::parse("s.yaml", &text, &KnownTargets::default())
             .unwrap_or_else(|error| panic!("{error}"))
     }
 
     fn subject(&self, args: &Args) -> Subject {
-        let mut suite = self.suite(args);
-        suite.tests = Project::with_kills(&["any"]).suite(args).tests;
-        let skip = [(explore::CRASH_IMAGES.to_string(), "nothing is recorded".to_string())].into();
-        Subject::new(
-            plans(&suite, args).remove(0),
-            Given { skip, ..Given::default() },
-            &KnownTargets::default(),
-        )
-        .unwrap()
+        store::for_standard_suite(&self.suite(args), &[], &KnownTargets::default()).unwrap()
     }
 
     /// Like `splitbrain run`.
     pub(super) fn run(
         &self,
         args: &Args,
-        script: impl FnMut(&RunId) -> Script,
+        mut script: impl FnMut(&RunId) -> Script,
     ) -> anyhow::Result<Done> {
-        let mut suite = self.suite(args);
-        suite.tests.retain(|test| Globs::new(&args.only).matches(&test.name));
-        let mut standard = args
-            .standard
-            .then(|| StandardSuite::new(self.subject(args), &args.only, 1, args.part).unwrap());
-        standard.iter_mut().for_each(|standard| standard.reuse(&Earlier::list(&self.out())));
+        self.run_plans(args, |plan| script(&plan.id))
+    }
 
-        let mut header =
-            suite::header(&plans(&suite, args), standard.as_ref(), Seed(args.seed), args.part)?;
-        header.request = Some(Request {
-            set: args.mode.iter().map(|mode| format!("mode={mode}")).collect(),
-            is_partial: !args.only.is_empty() || args.part.is_some() || args.budget.is_some(),
-            target: standard.as_ref().map(StandardSuite::target),
-            ..Request::default()
-        });
-        let log = Log::open(header, args.resume.as_deref())?;
-
-        let own = plans(&args.part.map_or(suite.clone(), |part| part.select(&suite)), args);
-        let mut possible = own.clone();
-        possible.extend(standard.iter().flat_map(|standard| plans(&standard.preview("s"), args)));
+    /// Like `run`, for a store whose behavior depends on the whole plan.
+    pub(super) fn run_plans(
+        &self,
+        args: &Args,
+        script: impl FnMut(&PlannedRun) -> Script,
+    ) -> anyhow::Result<Done> {
+        let session = Session {
+            out: self.out(),
+            part: args.part,
+            resume: args.resume.clone(),
+            jobs: None,
+            stop_on_violation: false,
+            has_budget: args.budget.is_some(),
+            is_rerun: args.is_rerun,
+            random_seed: Seed(0),
+        };
+        let PlannedSuite { choice, log, standard, runs, targets, .. } =
+            prepare(args.choice(), &session, self.suite(args), &|_| {}, &KnownTargets::default())?;
 
         let budget = args.budget.map(Duration::from_secs);
-        let options =
-            Options { standard, budget, waived: vec![splitbrain_record::Waiver::Machine] };
-        self.execute(args, &possible, script, |batch, progress| {
-            let mut suite = SuiteRun::new(batch, log, options)?;
-            suite.run(&own, progress)?;
+        self.execute(args, targets, script, |batch, progress| {
+            let mut suite =
+                SuiteRun::new(batch, log, Options { standard, budget, waived: choice.waive })?;
+            suite.run(&runs, progress)?;
             suite.conclude()
         })
     }
@@ -185,7 +213,7 @@ impl Project {
     pub(super) fn explore(
         &self,
         args: &Args,
-        script: impl FnMut(&RunId) -> Script,
+        mut script: impl FnMut(&RunId) -> Script,
     ) -> anyhow::Result<Done> {
         let options = explore::Options {
             plans: Some(2),
@@ -200,7 +228,8 @@ impl Project {
             args.resume.as_deref(),
             &|_| {},
         )?;
-        self.execute(args, &explorer.targets(), script, |batch, _| {
+        let script = |plan: &PlannedRun| script(&plan.id);
+        self.execute(args, Targets::open(&explorer.targets(), 1)?, script, |batch, _| {
             let mut campaign = Campaign::new(batch, log)?;
             explorer.run(&mut campaign)?;
             campaign.batch.directory.read_summary()
@@ -213,7 +242,7 @@ impl Project {
         run: &Path,
         has_old: bool,
         args: &Args,
-        script: impl FnMut(&RunId) -> Script,
+        mut script: impl FnMut(&RunId) -> Script,
     ) -> anyhow::Result<Done> {
         let kinds = KnownTargets::default();
         let recorded = RecordedRun::open(run, None, &kinds)?;
@@ -226,7 +255,8 @@ impl Project {
         let plans: Vec<PlannedRun> = [&proof.new].into_iter().chain(&proof.old).cloned().collect();
         let log =
             Log::open(suite::header(&plans, None, Seed(args.seed), None)?, args.resume.as_deref())?;
-        self.execute(args, &plans, script, |batch, _| {
+        let script = |plan: &PlannedRun| script(&plan.id);
+        self.execute(args, Targets::open(&plans, 1)?, script, |batch, _| {
             proof.run(&mut Campaign::new(batch, log)?, 40, false, &|_, _| {})
         })
     }
@@ -234,7 +264,6 @@ impl Project {
     /// Like `splitbrain merge`.
     pub(super) fn merge(&self, parts: &[PathBuf]) -> anyhow::Result<Done> {
         let merged = merge::merge(&merge::open(parts)?, self.new_directory()?)?;
-        self.stamp(&merged.directory);
         let directory = merged.directory.path().to_path_buf();
         Ok(Done {
             directory,
@@ -244,14 +273,13 @@ impl Project {
         })
     }
 
-    /// Returns the arguments for each command that `splitbrain run --failed` stands for.
-    pub(super) fn failed(&self) -> Vec<Args> {
-        let to_args = |Failed { tests, request, seed, .. }| Args {
-            only: Vec::from_iter(tests),
-            mode: request.set.first().map(|setting: &String| setting.replace("mode=", "")),
-            seed: seed.0,
-            fail_fast: true,
-            ..Args::default()
+    /// Returns the arguments for each command that `splitbrain run --failed` stands for, beside the `given` ones.
+    pub(super) fn failed(&self, given: &Args) -> Vec<Args> {
+        let to_args = |failed| {
+            let Choice { only, set, seed, draws, .. } =
+                Choice { seed: None, ..given.choice() }.inherit(failed, None).unwrap();
+            let (mode, seed) = (set.first().map(Assignment::value), seed.unwrap().0);
+            Args { only, mode, seed, draws, is_rerun: true, fail_fast: true, ..given.clone() }
         };
         Earlier::list(&self.out()).failed(|_| true).unwrap().into_iter().map(to_args).collect()
     }
@@ -260,18 +288,11 @@ impl Project {
         SuiteDirectory::create(&self.out(), "20270101-100000", "s")
     }
 
-    /// Dates a command's results, because two commands can end within one tick of the file system's clock.
-    fn stamp(&self, directory: &SuiteDirectory) {
-        self.clock.set(self.clock.get() + 1);
-        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(self.clock.get());
-        File::open(directory.campaign()).unwrap().set_modified(time).unwrap();
-    }
-
     fn execute(
         &self,
         args: &Args,
-        plans: &[PlannedRun],
-        mut script: impl FnMut(&RunId) -> Script,
+        targets: Targets,
+        mut script: impl FnMut(&PlannedRun) -> Script,
         command: impl FnOnce(Batch<'_>, &Arc<dyn Progress>) -> anyhow::Result<SuiteRecord>,
     ) -> anyhow::Result<Done> {
         let machine = Machine::new(&mut script, args.signal);
@@ -291,7 +312,7 @@ impl Project {
         };
         let batch = Batch {
             executor: &machine,
-            targets: Targets::open(plans, 1)?,
+            targets,
             directory: directory.clone(),
             origin,
             keep_data: false,
@@ -305,7 +326,6 @@ impl Project {
             Err(error) if error.is::<Killed>() => None,
             summary => Some(summary?),
         };
-        self.stamp(&directory);
         let notes = notes.0.lock().clone();
         Ok(Done {
             directory: directory.path().to_path_buf(),
@@ -314,10 +334,6 @@ impl Project {
             notes,
         })
     }
-}
-
-fn plans(suite: &Suite, args: &Args) -> Vec<PlannedRun> {
-    plan::expand(suite, &KnownTargets::default(), Seed(args.seed), None).unwrap()
 }
 
 /// Returns the result that `splitbrain check` gives.

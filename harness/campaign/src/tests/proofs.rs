@@ -46,14 +46,34 @@ fn a_replay_without_the_original_fault_is_not_clean() {
 }
 
 #[test]
-fn clean_runs_prove_nothing_until_the_store_has_changed() {
+fn clean_runs_prove_nothing_without_the_store_that_failed() {
     let (project, failed) = failing();
     let answer =
         || project.prove(&failed, false, &Args::default(), passes).unwrap().reason().to_string();
 
     assert_eq!(answer(), "the store has not changed");
     project.build("second");
-    assert_eq!(answer(), "fixed");
+    assert_eq!(answer(), "did not recur");
+}
+
+#[test]
+fn the_executable_that_failed_is_the_old_build_but_stays_out_of_archives() {
+    let mut project = Project::with_kills(&["a"]);
+    project.compile("first");
+    let results = project.run(&Args::default(), |_| Script::Fails).unwrap().directory;
+    project.compile("second");
+
+    let prove =
+        |script| project.prove(&results.join("a"), false, &Args::default(), script).unwrap();
+    assert_eq!(prove(new_build(Script::Passes)).reason(), "fixed");
+
+    let archive = tempfile::NamedTempFile::new().unwrap();
+    splitbrain_results::archive::pack(&results, archive.as_file()).unwrap();
+    let packed = std::fs::read(archive.path()).unwrap();
+    assert!(!packed.windows(4).any(|bytes| bytes == b"\x7fELF"));
+
+    std::fs::remove_dir_all(results.join(splitbrain_results::directory::PROGRAMS)).unwrap();
+    assert_eq!(prove(new_build(Script::Passes)).reason(), "did not recur");
 }
 
 #[test]

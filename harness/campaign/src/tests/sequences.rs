@@ -30,7 +30,7 @@ const COMMANDS: usize = 10;
 enum Command {
     Run,
     Merge,
-    Prove { run: PathBuf, has_old: bool, failing_build: u32 },
+    Prove { run: PathBuf, has_old: bool },
 }
 
 /// A results directory, with all runs that its sessions have started.
@@ -66,17 +66,14 @@ impl Results {
 
     fn assert_verified(&self) {
         let is_clean = |run: &Started| run.is_finished && run.script == Script::Passes;
-        if let Command::Prove { has_old, failing_build, .. } = self.command {
+        if let Command::Prove { .. } = self.command {
             let is_new = |run: &&Started| matches!(run.id.replay, Some(Rerun::New(_)));
             assert!(
                 self.last_attempts().filter(is_new).filter(|run| is_clean(run)).count() >= 24,
                 "rule 2: {self:#?}"
             );
             let old_failures = self.started.iter().filter(|run| run.has_failed()).count();
-            assert!(
-                if has_old { old_failures >= 7 } else { self.build != failing_build },
-                "rule 2: {self:#?}"
-            );
+            assert!(old_failures >= 7, "rule 2: {self:#?}");
             return;
         }
 
@@ -106,7 +103,7 @@ impl Sequence {
             3..6 => self.resume(),
             6 => self
                 .project
-                .failed()
+                .failed(&Args::default())
                 .into_iter()
                 .take(1)
                 .for_each(|args| self.execute(Command::Run, args)),
@@ -118,7 +115,7 @@ impl Sequence {
         for results in &self.all {
             assert_failures_stand(results);
         }
-        let listed: BTreeSet<_> = (self.project.failed().into_iter())
+        let listed: BTreeSet<_> = (self.project.failed(&Args::default()).into_iter())
             .flat_map(|args| args.only.into_iter().map(move |test| (args.mode.clone(), test)))
             .collect();
         assert!(
@@ -200,15 +197,14 @@ impl Sequence {
 
     fn prove(&mut self) {
         let suites = self.all.iter().filter(|results| matches!(results.command, Command::Run));
-        let failures: Vec<_> = suites
-            .flat_map(|it| it.failures().map(|run| (run.directory.clone(), it.build)))
-            .collect();
-        let Some((run, failing_build)) = failures.choose(&mut self.random).cloned() else { return };
+        let failures: Vec<_> =
+            suites.flat_map(|it| it.failures().map(|run| run.directory.clone())).collect();
+        let Some(run) = failures.choose(&mut self.random).cloned() else { return };
 
         if self.random.random() {
             self.rebuild();
         }
-        let command = Command::Prove { run, has_old: self.random.random(), failing_build };
+        let command = Command::Prove { run, has_old: self.random.random() };
         let args = self.session(&Args::default());
         self.execute(command, args);
     }
@@ -246,6 +242,14 @@ impl Sequence {
 
     fn record(&mut self, command: Command, args: Args, done: Done) {
         let Done { directory, summary, mut started, .. } = done;
+        for run in started.iter().filter(|_| matches!(command, Command::Run)) {
+            let key = (args.mode.clone(), run.id.test.name.clone());
+            if run.has_failed() {
+                self.failing.insert(key);
+            } else if run.is_finished && run.script == Script::Passes {
+                self.failing.remove(&key);
+            }
+        }
         if let Some(earlier) =
             self.all.extract_if(.., |results| results.directory == directory).next()
         {
@@ -266,14 +270,6 @@ impl Sequence {
             Command::Merge => "merge",
             Command::Prove { .. } => "prove",
         };
-        for run in results.last_attempts().filter(|_| kind != "prove") {
-            let key = (results.args.mode.clone(), run.id.test.name.clone());
-            if run.has_failed() {
-                self.failing.insert(key);
-            } else if run.is_finished && run.script == Script::Passes {
-                self.failing.remove(&key);
-            }
-        }
         self.seen.insert((kind, result));
         self.all.push(results);
     }

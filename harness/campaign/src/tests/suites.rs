@@ -102,7 +102,7 @@ fn a_failure_stands_although_a_kill_kept_it_out_of_the_summary() {
     let project = Project::with_kills(&["a", "b"]);
     let killed = project.run(&killed_after(0), only("a", Script::Fails)).unwrap();
     assert_eq!(check(&killed.directory), Fail);
-    assert_eq!(project.failed()[0].only, ["a"]);
+    assert_eq!(project.failed(&Args::default())[0].only, ["a"]);
 
     let resumed = project.run(&resuming(&killed, Args::default()), passes).unwrap();
     assert_eq!((resumed.names(), resumed.result()), (vec!["b".to_string()], Fail));
@@ -163,13 +163,13 @@ fn each_failure_is_rerun_with_its_own_settings_and_seed() {
 
     let failed = || {
         project
-            .failed()
+            .failed(&Args::default())
             .into_iter()
             .map(|it| format!("{:?} {} {}", it.only, it.mode.unwrap(), it.seed))
     };
     assert_eq!(failed().collect::<Vec<_>>(), [r#"["b"] two 2"#, r#"["a"] one 1"#]);
 
-    project.run(&project.failed()[0], passes).unwrap();
+    project.run(&project.failed(&Args::default())[0], passes).unwrap();
     assert_eq!(failed().collect::<Vec<_>>(), [r#"["a"] one 1"#]);
 }
 
@@ -180,10 +180,10 @@ fn a_pass_without_the_fault_does_not_make_up_for_a_failure() {
     project.run(&args, |_| Script::Fails).unwrap();
 
     assert_eq!(project.run(&args, |_| Script::Idles).unwrap().result(), Pass);
-    assert_eq!(project.failed().len(), 1);
+    assert_eq!(project.failed(&Args::default()).len(), 1);
 
     project.run(&args, passes).unwrap();
-    assert_eq!(project.failed().len(), 0);
+    assert_eq!(project.failed(&Args::default()).len(), 0);
 }
 
 #[test]
@@ -200,4 +200,15 @@ fn parts_are_only_merged_if_they_tested_the_same_target_and_program() {
     assert!(project.merge(&[first.clone(), part("2/2", Some("other"))]).is_err());
     project.build("second");
     assert!(project.merge(&[first, part("2/2", None)]).is_err());
+}
+
+#[test]
+fn resuming_an_older_pass_does_not_clear_a_newer_failure() {
+    let project = Project::with_kills(&["a"]);
+    let passed = project.run(&Args::default(), passes).unwrap().directory;
+    project.run(&Args::default(), |_| Script::Fails).unwrap();
+
+    project.run(&Args { resume: Some(passed), ..Args::default() }, passes).unwrap();
+
+    assert_eq!(project.failed(&Args::default())[0].only, ["a"]);
 }

@@ -85,6 +85,8 @@ pub struct Injection {
     /// Set to true when the load has ended, so that all faults are healed or skipped.
     over: watch::Sender<bool>,
     shared: Arc<SharedState>,
+    /// Each fault in the steps holds a clone until it has begun or was skipped.
+    waiting: Arc<()>,
     /// The records that [`Injection::heal_all`] has collected and not yet returned.
     records: Vec<FaultRecord>,
     /// The first error among the tasks that `heal_all` has collected.
@@ -152,6 +154,7 @@ impl Injector {
             tasks: JoinSet::new(),
             over: watch::Sender::new(false),
             shared,
+            waiting: Arc::default(),
             records: Vec::new(),
             error: None,
         };
@@ -165,6 +168,7 @@ impl Injector {
             let place = fault.step.map(|step| sequence.push(step, watches_previous));
             let mut turn = Turn { place, ..Turn::default() };
             if fault.step.is_some() {
+                turn.waiting = Some(injection.waiting.clone());
                 let has_delay = !fault.start.earliest().duration().is_zero();
                 let is_later_step = before.is_none() && warm_up.is_none();
                 turn.due = (is_later_step && has_delay).then(|| due.clone());
@@ -218,6 +222,11 @@ impl Injection {
         // Only the tasks hold receivers, so the channel closes when the last task ends.
         let over = self.over.clone();
         async move { over.closed().await }
+    }
+
+    /// Returns whether a fault in the steps has not had its turn yet.
+    pub fn has_waiting_steps(&self) -> bool {
+        Arc::strong_count(&self.waiting) > 1
     }
 
     /// Returns a future that ends when the target fails, as when a node does not come back.
@@ -281,6 +290,8 @@ struct Turn {
     passed: watch::Sender<bool>,
     /// The fault's place in the steps, until it has ended.
     place: Option<Place>,
+    /// See [`Injection::has_waiting_steps`].
+    waiting: Option<Arc<()>>,
     /// What the first fault in the steps waits for, after its `at`.
     warm_up: Option<Shared<BoxFuture<'static, ()>>>,
     /// Where a later step's first fault asks for its permission, after its `at`.
@@ -315,7 +326,9 @@ impl FaultTask {
     /// Runs the fault from start to finish. Returns an error only if the environment failed.
     async fn run(mut self) -> (FaultRecord, anyhow::Result<()>) {
         let mut record = self.initial_record();
-        let fault = match self.wait_and_resolve(&mut record).await {
+        let resolved = self.wait_and_resolve(&mut record).await;
+        self.turn.waiting = None;
+        let fault = match resolved {
             Ok(fault) => fault,
             Err(SkipReason(reason)) => {
                 self.report(FaultStep::Skipped { reason: reason.clone() });

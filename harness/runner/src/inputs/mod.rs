@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use splitbrain_record::FileHashes;
 use splitbrain_results::hash::{hash, hexadecimal, sha256};
+use splitbrain_targets::client::proto_files;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::anchor::is_code;
 use splitbrain_targets::{Settings, template};
@@ -63,11 +64,12 @@ pub fn portable(json: Json) -> Json {
     }
 }
 
-/// Hashes the code that a target's commands and settings name, and the files that are copied to its nodes.
-/// Leaves out `program` itself.
+/// Hashes the code that a target's commands and settings name, its `.proto` files, and the files that are copied
+/// to its nodes. Leaves out `program` itself.
 pub fn hash_target(description: &Description, settings: &Settings, program: &Path) -> FileHashes {
     let mut files = named_by_target(description, settings);
     files.remove(program);
+    files.extend(description.client.proto.iter().flat_map(|file| proto_files(file.as_ref())));
 
     let mut hashes = hash_all(&files);
     for (name, path) in &description.launch.copies {
@@ -168,6 +170,21 @@ mod tests {
         let description = running(&format!("python3 {}/kv.py", directory.path().display()));
         let hashes = hash_target(&description, &Settings::new(), Path::new("/usr/bin/python3"));
         assert_eq!(hashes.into_iter().map(|(name, _)| name).collect::<Vec<_>>(), ["kv.py"]);
+    }
+
+    #[test]
+    fn a_proto_file_and_its_imports_are_hashed() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = |name| directory.path().join(name);
+        std::fs::write(file("kv.proto"), r#"syntax = "proto3"; import "key.proto";"#).unwrap();
+        std::fs::write(file("key.proto"), r#"syntax = "proto3";"#).unwrap();
+        let mut description = running("kv");
+        description.client.proto = Some(file("kv.proto").display().to_string());
+
+        let hashes = hash_target(&description, &Settings::new(), Path::new("kv"));
+
+        let names: Vec<String> = hashes.into_iter().map(|(name, _)| name).collect();
+        assert_eq!(names, ["key.proto", "kv.proto"]);
     }
 
     #[test]

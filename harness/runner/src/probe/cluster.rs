@@ -13,7 +13,7 @@ use crate::run::phases::startup::preflight::preflight;
 use crate::run::phases::startup::ready::await_ready;
 use crate::run::shared::context::Run;
 use crate::suite::plan::PlannedRun;
-use splitbrain_testbed::cluster::WrongCall;
+use splitbrain_targets::client::CallMistake;
 
 /// Checks that `plan`'s cluster becomes ready. Returns the store's name and version.
 pub fn identify(pool: &Pool, plan: &PlannedRun) -> anyhow::Result<String> {
@@ -56,7 +56,7 @@ pub(super) fn with_running<T>(
     inspect: impl AsyncFnOnce(&Run<'_>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let not_started = |error: anyhow::Error| {
-        if error.is::<WrongCall>() { error } else { error.context("the store did not start") }
+        if error.is::<CallMistake>() { error } else { error.context("the store did not start") }
     };
 
     let plans = std::slice::from_ref(plan);

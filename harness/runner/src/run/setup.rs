@@ -81,7 +81,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         is_recorded: plan.is_recorded(),
         duration: micros(plan.duration.duration()),
         listed_faults: plan.listed_faults(),
-        drawn: plan.drawn.clone(),
+        draw: plan.draw.clone(),
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(description.timeouts().settle),
         convergence_timeout: convergence_timeout(plan, description),

@@ -67,6 +67,8 @@ const ADD_FAILS: &str = "\
 # List here the responses that mean the store definitely did nothing, such as
 ";
 
+const SIZES: &str = "# The cluster sizes at which your store works, the usual one first.\n";
+
 const ADD_OPERATIONS: &str = "\
 # List here what the driver can do besides reads and writes, such as
 # can: [compare-and-set]
@@ -91,6 +93,11 @@ pub(super) fn render(target: &Json) -> String {
             Protocol::Grpc => "code: UNAVAILABLE, text: not leader",
         };
         body += &format!("{ADD_FAILS}# fails: [{{ {example} }}]\n");
+    }
+
+    if let Some(sizes) = target["explore"]["guarantees"][0]["nodes"].as_array() {
+        let sizes: Vec<String> = sizes.iter().map(Json::to_string).collect();
+        body += &format!("\n{SIZES}explore: {{ guarantees: [nodes: [{}]] }}\n", sizes.join(", "));
     }
 
     // Nodes that have not joined each other look the same, so only the user can weaken the guarantee.

@@ -25,6 +25,8 @@ use splitbrain_runner::probe::cluster::try_preflight;
 use splitbrain_runner::probe::store::{Probed, Unfinished, probe};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_targets::client::{CallMistake, check_proto};
+use splitbrain_targets::loading::anchor::is_code;
 use splitbrain_targets::loading::ports_in;
 use splitbrain_targets::value_size::LARGE_VALUE;
 use splitbrain_targets::{embedded, template};
@@ -125,7 +127,10 @@ pub(super) fn main(args: &Args) -> CommandResult {
                 return Err(failure);
             }
         };
-        let probed = if target["like"].is_null() && args.like.is_none() {
+        let own = plan.target.own.as_deref();
+        let probed = if let Some(Err(mistake)) = own.map(check_proto) {
+            Err(Unfinished { key: "proto", error: mistake.into() })
+        } else if target["like"].is_null() && args.like.is_none() {
             probe(pool, &plan, &mut target)
         } else {
             Ok(Probed::default())
@@ -138,9 +143,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
 
         let checked = probed.and_then(|_| check(pool, &target, args));
         if let Err(Unfinished { key, error }) = checked {
-            let error = format!("{error:#}");
             let advice = advice(key_behind(&error).unwrap_or(key), &text, args);
-            let error = format!("error: {error}\n{advice}");
+            let error = format!("error: {error:#}\n{advice}");
             return Err(Failure::new(ExitCode::Environment, error));
         }
 
@@ -175,18 +179,15 @@ fn check(pool: &Pool, target: &Json, args: &Args) -> Result<(), Unfinished> {
     checked.map_err(|error| Unfinished { key: key.unwrap_or("like"), error })
 }
 
-/// Returns the target key that an error points to, if its text leaves no doubt.
-fn key_behind(error: &str) -> Option<&'static str> {
-    let signs = [
-        ("in `grpc.read`", "read"),
-        ("in `grpc.write`", "write"),
-        ("in `status`", "status"),
-        (".proto", "proto"),
-        ("UNIMPLEMENTED", "proto"),
-        ("NOAUTH", "login"),
-        ("UNAUTHENTICATED", "headers"),
-    ];
-    signs.into_iter().find(|(sign, _)| error.contains(sign)).map(|(_, key)| key)
+/// Returns the target key that an error points to, by its type or by the store's own error code.
+fn key_behind(error: &anyhow::Error) -> Option<&str> {
+    if let Some(mistake) = error.downcast_ref::<CallMistake>() {
+        return Some(&mistake.key);
+    }
+
+    let text = format!("{error:#}");
+    let codes = [("UNIMPLEMENTED", "proto"), ("NOAUTH", "login"), ("UNAUTHENTICATED", "headers")];
+    codes.into_iter().find(|(code, _)| text.contains(code)).map(|(_, key)| key)
 }
 
 /// Says what to correct, given the target key that the probe suspects and the file's `text`.
@@ -321,10 +322,13 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
 fn local_target(run: &str, nodes: u32) -> Json {
     let mut target = json!({ "run": run });
 
-    // A size in the target keeps the standard suite from trying more nodes. A number in the command may be a quorum.
-    let has_number = run.split([' ', '=', ':']).any(|word| ["2", "3"].contains(&word));
-    if has_number || nodes != u32::from(splitbrain_targets::loading::DEFAULT_NODES) {
+    // A number in the command may be a quorum, and a configuration file may have one.
+    let is_usual = nodes == u32::from(splitbrain_targets::loading::DEFAULT_NODES);
+    let mut words = run.split([' ', '=', ':']);
+    if !is_usual || words.any(|word| ["2", "3"].contains(&word) || names_configuration(word)) {
         target["nodes"] = nodes.into();
+    } else {
+        target["explore"] = json!({ "guarantees": [{ "nodes": [3, 4, 5] }] });
     }
 
     let names = template::names(run);
@@ -338,6 +342,17 @@ fn local_target(run: &str, nodes: u32) -> Json {
         target["one-by-one"] = json!("first-start");
     }
     target
+}
+
+/// Returns whether a word in a command is a configuration file, or the option for one.
+fn names_configuration(word: &str) -> bool {
+    const EXTENSIONS: [&str; 10] =
+        ["cfg", "cnf", "conf", "hcl", "ini", "json", "properties", "toml", "yaml", "yml"];
+
+    let path = Path::new(word.trim_matches(['"', '\'']));
+    path.extension().is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known))
+        || (word.starts_with('-') && word.trim_start_matches('-').starts_with("conf"))
+        || (path.is_file() && !is_code(path))
 }
 
 /// Describes what we have added to the target, and what else the probe saw.
@@ -528,5 +543,20 @@ fn or_prompt(
     match line.trim() {
         "" => Err(Failure::usage("no input was given")),
         line => Ok(line.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_command_without_a_quorum_or_a_configuration_gets_more_sizes() {
+        let has_sizes = |run| !local_target(run, 3)["explore"].is_null();
+
+        assert!(has_sizes("./kv --listen {client}"));
+        for run in ["./kv --quorum 2", "./kv --config=/etc/kv", "./kv -c conf/kv.toml"] {
+            assert!(!has_sizes(run), "{run}");
+        }
     }
 }

@@ -38,8 +38,8 @@ pub(super) struct ProveArgs {
     /// clear whether the failure is fixed
     #[arg(long)]
     pub prove: bool,
-    /// Alternate with the old build, which has this setting, such as program=./old/server or
-    /// version=3.4. `program` works for any target with a `run` command
+    /// Give the old build this setting, such as program=./old/server or version=3.4; by default it is the
+    /// store that failed. `program` works for any target with a `run` command
     #[arg(long, value_name = "NAME=VALUE", requires = "prove")]
     old: Vec<Assignment>,
     /// Give the new build this setting
@@ -61,7 +61,7 @@ pub(super) fn main(args: &Args, pool: &Pool, cli: &clap::Command) -> CommandResu
     let proof = plan_proof(args, &recorded, &replay, &kinds)?;
 
     let ReplayPlan { plan, mut notes, .. } = replay;
-    if proof.old.is_none() && !is_same_target(&plan.target, &recorded.plan.target) {
+    if args.proof.old.is_empty() && !is_same_target(&plan.target, &recorded.plan.target) {
         notes.push(EDITED_TARGET.to_string());
     }
     let plans: Vec<PlannedRun> = [&proof.new].into_iter().chain(&proof.old).cloned().collect();
@@ -191,7 +191,10 @@ fn standard_command(current: &CurrentSuite, recorded: &RecordedRun) -> Option<(S
     let option = if has_standard_tests { "" } else { " --standard" };
     let source = shlex::try_quote(source).ok()?;
     let seed = &recorded.suite.as_ref()?.seed;
-    let command = format!("splitbrain run {source}{option} --only {} --seed {seed}", id.test);
+    let draw = format!("{}={}", id.test, serde_json::json!(recorded.plan.draw));
+    let draw = shlex::try_quote(&draw).ok()?;
+    let command =
+        format!("splitbrain run {source}{option} --only {} --seed {seed} --draw {draw}", id.test);
     Some(("add this command to your CI job".to_string(), command))
 }
 

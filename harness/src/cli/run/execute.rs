@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use splitbrain_campaign::suite::prepare::PlannedSuite;
 use splitbrain_campaign::suite::{Options, SuiteRun};
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge as judge;
@@ -14,7 +15,6 @@ use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::KnownTargets;
 
-use super::prepare::PlannedSuite;
 use super::{Args, failed, jobs};
 use crate::cli::output::{unless_failed, warn_about_machine};
 use crate::cli::screen::eprint;
@@ -25,14 +25,13 @@ use crate::cli::screen::eprint;
 pub(super) fn run_suite(
     args: &Args,
     verbose: bool,
-    suite: PlannedSuite,
+    (suite, sha256): (PlannedSuite, String),
     budget: Option<Duration>,
     pool: &Pool,
     kinds: &KnownTargets,
 ) -> anyhow::Result<RunResult> {
     let PlannedSuite {
         name,
-        sha256,
         seed,
         choice,
         log,
@@ -41,6 +40,7 @@ pub(super) fn run_suite(
         targets,
         alternatives,
         scenarios,
+        ..
     } = suite;
 
     // The `latest` link may change before the suite ends.

@@ -1,22 +1,22 @@
 //! `splitbrain run --failed`: chooses the suites, tests and settings from the results in `--out`.
 //!
 //! For example, after `run kv.yaml --set wait=0` has failed `pause`, `run --failed --set wait=1`
-//! stands for `run kv.yaml --only pause --set wait=1` with the same seed. Tests that failed under other
+//! stands for `run kv.yaml --only pause --set wait=1` with the same seed and draw. Tests that failed under other
 //! settings or seeds each get a command of their own.
 
 use std::path::{Path, PathBuf, absolute};
 
+use serde_json::json;
 use splitbrain_campaign::campaign::request::Request;
+use splitbrain_campaign::suite::choice::{Choice, masked};
 use splitbrain_campaign::suite::earlier::{Earlier, Failed};
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::batch::selection::Globs;
-use splitbrain_runner::suite::settings::Assignment;
 
 use super::Args;
-use super::choice::{self, Choice};
+use super::choice;
 use crate::cli::failure::Failure;
 use crate::cli::output::command_line;
-use crate::cli::screen::eprint;
 
 /// Returns a choice for each earlier command that has tests to rerun. Having none is an error, because a
 /// command that tests nothing must not look like a pass.
@@ -59,7 +59,7 @@ pub(super) fn choices(args: &Args) -> Result<Vec<Choice>, Failure> {
         for mut failed in earlier.failed(is_alike)? {
             failed.tests.retain(|test| only.matches(test));
             if !failed.tests.is_empty() {
-                let given = Choice { suites: suites.clone(), ..Choice::given(args, suite.clone()) };
+                let given = Choice { suites: suites.clone(), ..choice::given(args, suite.clone()) };
                 choices.push(inherit(args, given, failed)?);
             }
         }
@@ -76,23 +76,12 @@ pub(super) fn choices(args: &Args) -> Result<Vec<Choice>, Failure> {
     Ok(choices)
 }
 
-/// Completes what the command line has `given` with the options under which the tests failed.
-fn inherit(args: &Args, mut given: Choice, failed: Failed) -> Result<Choice, Failure> {
-    let Failed { tests, mut drawn, directory, request, seed, repeat } = failed;
-    drawn.retain(|test, _| tests.contains(test) && args.seed.is_none());
-    given.drawn = drawn;
-    given.only = tests.into_iter().collect();
-    given.standard = request.standard;
-    given.repeat = args.repeat.or(repeat).unwrap_or(1);
-    given.seed = given.seed.or(Some(seed));
-    given.accept_bugs |= request.accept_bugs;
-    given.waive.retain(|waiver| !request.waive.contains(waiver));
-    given.waive.extend(request.waive);
-    given.upgrade.rollback |= request.rollback;
-    add_settings("--set", &request.set, &mut given.set)?;
-    add_settings("--upgrade-from", &request.upgrade_from, &mut given.upgrade.upgrade_from)?;
+/// Completes what the command line has `given`, and says what will run.
+fn inherit(args: &Args, given: Choice, failed: Failed) -> Result<Choice, Failure> {
+    let directory = failed.directory.clone();
+    let given = given.inherit(failed, args.repeat)?;
 
-    let settings = choice::masked(&given.set).join(", ");
+    let settings = masked(&given.set).join(", ");
     let with = if settings.is_empty() { settings } else { format!(", with {settings}") };
     let tests = given.only.join(", ");
     args.output
@@ -110,57 +99,23 @@ pub(super) fn equivalent_command(args: &Args, choice: &Choice) -> anyhow::Result
         words.extend(values.into_iter().flat_map(|value| [option.to_string(), value]));
     };
     add("--only", choice.only.clone());
-    add("--set", choice::masked(&choice.set));
-    add("--upgrade-from", choice::masked(&choice.upgrade.upgrade_from));
+    add("--set", masked(&choice.set));
+    add("--upgrade-from", masked(&choice.upgrade_from));
     add("--waive", choice.waive.iter().map(|it| format!("{it:?}").to_lowercase()).collect());
     add("--repeat", Vec::from_iter((choice.repeat > 1).then(|| choice.repeat.to_string())));
     add("--seed", choice.seed.iter().map(ToString::to_string).collect());
+    add(
+        "--draw",
+        choice.draws.iter().map(|(test, draw)| format!("{test}={}", json!(draw))).collect(),
+    );
     add("--out", vec![args.output.out.display().to_string()]);
 
     let flags = [
         ("--standard", choice.standard),
-        ("--rollback", choice.upgrade.rollback),
+        ("--rollback", choice.rollback),
         ("--accept-bugs", choice.accept_bugs),
         ("--fail-fast", true),
     ];
     words.extend(flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_string()));
     command_line(words)
-}
-
-/// Adds the `recorded` settings that were not `given` again.
-fn add_settings(
-    option: &str,
-    recorded: &[String],
-    given: &mut Vec<Assignment>,
-) -> Result<(), Failure> {
-    for setting in recorded.iter().filter_map(|text| text.parse::<Assignment>().ok()) {
-        let name = setting.name();
-        if given.iter().any(|other| other.name() == name) {
-            continue;
-        }
-        if setting.value().contains("***") {
-            return Err(Failure::usage(Diagnostic::new(
-                format!("--failed: the results do not keep the password in `{name}`"),
-                format!("give it again, with {option} {name}=VALUE"),
-            )));
-        }
-        given.push(setting);
-    }
-    Ok(())
-}
-
-/// Drops the `failed` tests that the suite no longer has, and says so.
-pub(super) fn retain_existing(
-    failed: &mut Vec<String>,
-    existing: &[String],
-) -> Result<(), Failure> {
-    let gone: Vec<String> = failed.extract_if(.., |test| !existing.contains(test)).collect();
-    let message = format!("--failed: the suite no longer has {}", gone.join(", "));
-    if failed.is_empty() {
-        return Err(Failure::usage(Diagnostic::new(message, "run it without --failed")));
-    }
-    if !gone.is_empty() {
-        eprint(&format!("warning: {message}"));
-    }
-    Ok(())
 }

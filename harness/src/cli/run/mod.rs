@@ -7,15 +7,16 @@
 mod choice;
 mod execute;
 mod failed;
-mod prepare;
 
 use std::path::PathBuf;
 use std::time::Instant;
 
+use splitbrain_campaign::suite::choice::Choice;
+use splitbrain_campaign::suite::prepare::prepare;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge as judge;
-use splitbrain_record::{Diagnostic, ExitCode, RunResult, Waiver, units};
+use splitbrain_record::{Diagnostic, Draw, ExitCode, RunResult, Waiver, units};
 use splitbrain_reports::text;
 use splitbrain_results::sparse::on_disk;
 use splitbrain_runner::batch::selection::Part;
@@ -24,9 +25,7 @@ use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::settings::Assignment;
 use splitbrain_targets::KnownTargets;
 
-use self::choice::Choice;
 use self::execute::run_suite;
-use self::prepare::prepare;
 use super::arguments::number;
 use super::failure::{CommandResult, Failure};
 use super::output::Output;
@@ -51,7 +50,7 @@ pub(super) struct Args {
     /// control and its fault-free run
     #[arg(long, value_name = "GLOB", help_heading = "Selection")]
     only: Vec<String>,
-    /// Rerun each test that has not passed since it failed, with its own settings and seed, and stop at
+    /// Rerun each test that has not passed since it failed, with its own settings, seed and draw, and stop at
     /// the first failure
     #[arg(long, conflicts_with_all = ["part", "resume", "urls"], help_heading = "Selection")]
     failed: bool,
@@ -80,7 +79,7 @@ pub(super) struct Args {
     /// Number of tests to run side by side; by default as many as CPUs and memory allow
     #[arg(short, long, value_name = "K", value_parser = number(1..=64), help_heading = "Run")]
     jobs: Option<u32>,
-    /// Pass even if the `machine`, or a missing `failover`, ruled out some standard tests
+    /// Pass even if the `machine` ruled out some standard tests
     #[arg(long, value_name = "OBSTACLE", value_delimiter = ',', help_heading = "Run")]
     waive: Vec<Waiver>,
     /// Tolerate the bugs that the target lists for the release under test
@@ -89,6 +88,10 @@ pub(super) struct Args {
     /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED", help_heading = "Run")]
     seed: Option<Seed>,
+    /// Give a standard test this draw in place of the seed's, such as 'pause={"nodes":5}'. A proof prints it
+    #[arg(long, value_name = "TEST=JSON", value_parser = choice::parse_draw,
+          conflicts_with_all = ["failed", "urls"], help_heading = "Run")]
+    draw: Vec<(String, Draw)>,
     #[command(flatten, next_help_heading = "Run")]
     output: Output,
     /// Stop all tests as soon as one has failed
@@ -126,7 +129,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     // An invalid suite is refused before we start any process or thread for it.
     let began = Instant::now();
     let kinds = splitbrain_targets::kinds()?;
-    let choices = if args.failed { failed::choices(args)? } else { Choice::all(args) };
+    let choices = if args.failed { failed::choices(args)? } else { choice::all(args) };
     let loaded = choice::load(choices, &kinds)?;
 
     let workers = jobs(args).unwrap_or_else(Parallelism::workers_max);
@@ -150,8 +153,17 @@ fn run_suites(
 ) -> CommandResult {
     // Report errors in all suites before the first cluster starts.
     let mut suites = Vec::new();
-    for (choice, suite) in loaded {
-        suites.push(prepare(args, choice.clone(), suite.clone(), pool, kinds)?);
+    for (choice, HashedSuite { suite, sha256 }) in loaded {
+        let session = choice::session(args);
+        let planned =
+            prepare(choice.clone(), &session, suite.clone(), &|it| it.probe_driver(pool), kinds)?;
+        if !planned.gone.is_empty() {
+            eprint(&format!(
+                "warning: --failed: the suite no longer has {}",
+                planned.gone.join(", ")
+            ));
+        }
+        suites.push((planned, sha256.clone()));
     }
 
     suggest_pruning(&args.output);

@@ -1,6 +1,6 @@
 //! Says what to change in a target whose requests keep getting a certain outcome.
 
-use splitbrain_history::operation::{Outcome, Reason};
+use splitbrain_history::operation::{InvalidResponse, Outcome, Reason};
 
 /// The reason code for a request that we didn't send, because of the server's certificate.
 pub(super) const UNTRUSTED_CERTIFICATE: &str = "untrusted-certificate";
@@ -13,9 +13,6 @@ pub(super) const WEAK_ETAG: &str = "weak-etag";
 
 /// The reason code for a request that does not fit the store's gRPC services. No retry can help.
 pub const MISTAKE: &str = "invalid-request";
-
-/// How we describe a response that we can't parse.
-pub(super) const NOT_HTTP: &str = "bytes that are not HTTP";
 
 const OTHER_PROTOCOL: &str = "the server speaks neither HTTP/1.1 nor plain HTTP/2; if it speaks gRPC \
     or the Redis protocol, describe its operations in `grpc` or `resp`, and if it needs TLS, add `tls: true`";
@@ -31,7 +28,7 @@ pub fn for_outcome(outcome: &Outcome) -> Option<String> {
     let message = reason.0.split_once(": ").map_or("", |(_, message)| message);
     match reason.code() {
         MISTAKE => Some(message.to_string()),
-        _ if message.starts_with(NOT_HTTP) => Some(OTHER_PROTOCOL.to_string()),
+        _ if matches!(outcome.as_invalid(), Some((InvalidResponse::NotHttp, _))) => Some(OTHER_PROTOCOL.to_string()),
         "status-415" => Some(
             "the server rejects the content type; set it in `headers`, or if the server speaks gRPC, \
              describe its operations in `grpc`"

@@ -174,7 +174,7 @@ impl Connections {
                 self.with_pool(request, server, HttpVersion::Two, receive).await
             }
             Outgoing::Resp(pipeline) => {
-                let timed_out = Outcome::Info(Reason::new("timeout"));
+                let timed_out = Outcome::Info(Reason::new(Reason::TIMEOUT));
                 let sent = self.send_resp(&pipeline, server);
                 tokio::time::timeout(pipeline.limit, sent).await.unwrap_or(Err(timed_out))
             }
@@ -295,5 +295,5 @@ impl Connections {
 
 /// Returns whether the server may have turned a request away because of its HTTP version.
 fn is_rejected(result: &Result<Response, Outcome>) -> bool {
-    matches!(result, Err(Outcome::Info(reason)) if reason.code() != "timeout")
+    matches!(result, Err(Outcome::Info(reason)) if reason.code() != Reason::TIMEOUT)
 }

@@ -5,10 +5,9 @@ use std::io;
 
 use reqwest::header::{CONNECTION, TRANSFER_ENCODING};
 use reqwest::{RequestBuilder, Version};
-use splitbrain_history::operation::{Outcome, Reason};
+use splitbrain_history::operation::{InvalidResponse, Outcome, Reason};
 
-use super::advice::{NOT_HTTP, TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
-use super::answer::malformed;
+use super::advice::{TLS_HANDSHAKE, UNTRUSTED_CERTIFICATE};
 use super::body::{Body, undecodable};
 use crate::description::Response;
 
@@ -65,9 +64,12 @@ pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
 
     let mut causes = std::iter::successors(error.source(), |cause| inner(*cause));
     if let Some(cause) = causes.find(|cause| is_protocol_error(error, *cause)) {
-        return malformed(&format!("{NOT_HTTP} ({cause})"));
+        return Outcome::invalid(
+            InvalidResponse::NotHttp,
+            &format!("bytes that are not HTTP ({cause})"),
+        );
     }
-    if error.is_timeout() { Outcome::Info(Reason::new("timeout")) } else { connection_lost() }
+    if error.is_timeout() { Outcome::Info(Reason::new(Reason::TIMEOUT)) } else { connection_lost() }
 }
 
 pub(super) fn connection_lost() -> Outcome {

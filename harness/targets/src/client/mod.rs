@@ -40,6 +40,7 @@ pub(crate) mod stream;
 mod tls;
 mod transcript;
 
+pub use self::grpc::{CallMistake, check_proto, proto_files};
 pub use self::interface::Client;
 pub use self::omissions::Omission;
 pub use crate::driver::Driver;

@@ -25,6 +25,10 @@ pub struct Administration {
     /// Whether the store guarantees availability while a majority is up and connected. With `leaders:
     /// many` it is true by default, and means that every running node accepts writes.
     pub progress: Option<bool>,
+    /// What replaces a lost leader: `automatic`, `operator`, or `none` for a fixed leader. By default
+    /// `automatic`, or `operator` with `final-write: false`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover: Option<FailoverMode>,
     /// `false` for a store that accepts no write after a fault until an operator acts.
     pub final_write: Option<bool>,
     /// The worst failure of all nodes at once that the data survives: `power-failure`, `kill` or
@@ -47,6 +51,27 @@ pub struct Administration {
     pub rejoin_empty: bool,
     /// The operator tasks that the `task` fault can run, by name.
     pub tasks: BTreeMap<String, Task>,
+}
+
+impl Administration {
+    /// Returns what replaces a lost leader.
+    pub fn failover_mode(&self) -> FailoverMode {
+        let needs_operator = self.final_write == Some(false);
+        let usual = if needs_operator { FailoverMode::Operator } else { FailoverMode::Automatic };
+        self.failover.unwrap_or(usual)
+    }
+}
+
+/// What replaces a lost leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailoverMode {
+    /// Another node takes over, both after a kill and after a partition.
+    Automatic,
+    /// An operator promotes another node.
+    Operator,
+    /// Nothing: the leader is fixed.
+    None,
 }
 
 /// How to take a backup, and how to build a new cluster from it.

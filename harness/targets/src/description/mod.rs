@@ -59,7 +59,7 @@ use splitbrain_history::operation::{Capability, NodeId, OpKind};
 use splitbrain_record::Diagnostic;
 use splitbrain_record::{Invariant, Leaders, Restart};
 
-pub use self::admin::{Administration, Restore};
+pub use self::admin::{Administration, FailoverMode, Restore};
 pub use self::client::{ClientSpec, Routing};
 pub use self::containers::{ClientPort, Containers};
 pub use self::external::{External, HostPort};

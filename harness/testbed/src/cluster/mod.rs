@@ -69,7 +69,7 @@ use super::status::{ClusterStatus, StatusPoller};
 use super::watchdog::{self, Watchdog};
 use crate::status::Polling;
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_targets::{RequestError, Target, Topology};
+use splitbrain_targets::{Target, Topology};
 
 /// The parts of a run's plan that decide how its cluster is set up.
 #[derive(Clone, Debug, Default)]
@@ -270,11 +270,9 @@ impl Cluster {
         let in_calls = async {
             loop {
                 match self.target.check_calls(&self.topology).await {
-                    Ok(()) => std::future::pending().await,
-                    Err(RequestError::Permanent(why)) => return WrongCall(why).into(),
-                    Err(RequestError::Transient(_)) => {
-                        tokio::time::sleep(Duration::from_millis(100)).await
-                    }
+                    Some(Ok(())) => std::future::pending().await,
+                    Some(Err(mistake)) => return mistake.into(),
+                    None => tokio::time::sleep(Duration::from_millis(100)).await,
                 }
             }
         };
@@ -372,8 +370,3 @@ impl Cluster {
         std::iter::once(node).chain(sidecars.map(|(id, _)| *id)).collect()
     }
 }
-
-/// One of the target's gRPC calls does not fit the store's services.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct WrongCall(String);

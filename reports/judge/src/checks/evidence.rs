@@ -91,7 +91,7 @@ fn abandoned_steps(events: &[EventRecord]) -> Option<Check> {
     })?;
 
     let outcome = Outcome::Unknown(Cause::FaultMissed, why);
-    Some(Check::new(CheckName::WaitsMet, "the nodes serve again before each step", outcome))
+    Some(Check::new(CheckName::WaitsMet, "every step has its turn", outcome))
 }
 
 /// Requires that `faults` took effect, and that the clients ran into them.

@@ -17,6 +17,7 @@ pub(crate) mod evidence;
 pub(crate) mod gates;
 pub(crate) mod instruments;
 pub(crate) mod invariants;
+pub(crate) mod membership;
 pub(crate) mod network;
 pub(crate) mod prediction;
 pub(crate) mod progress;

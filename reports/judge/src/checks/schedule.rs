@@ -41,7 +41,7 @@ pub(crate) fn checks(
 
 /// Leaves out the attempts at a step in which a fault missed, if all faults of another attempt took
 /// effect.
-pub(super) fn without_missed_attempts(faults: &[FaultRecord]) -> Vec<FaultRecord> {
+pub(crate) fn without_missed_attempts(faults: &[FaultRecord]) -> Vec<FaultRecord> {
     let has_missed = |member: &FaultRecord| {
         let attempt =
             faults.iter().filter(|own| (own.step, own.retry) == (member.step, member.retry));

@@ -9,15 +9,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use splitbrain_record::log_line::template;
+use splitbrain_record::quantity::Time;
 use splitbrain_record::{CheckName, FaultClass, FaultKind, FaultName, Finding, KnownBug, Symptom};
 
 use super::consequences::{explains, forks_the_log, stall_rank};
-use super::crashes::LAST_LINE;
 use super::known::{LOGGED, exact_pattern};
 use super::severity::{Severity, are_alike};
 use crate::measure::main_anomaly::rank;
 
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
+const LOSS_MARGIN_MS: u64 = 500;
 const TORN: FaultName = FaultName::Kind(FaultKind::DiskTorn);
 
 /// Returns the causes among the findings that fail a run, most severe first. We leave out each finding
@@ -87,6 +88,7 @@ pub fn entry(group: &[&Finding], test: &str) -> Option<KnownBug> {
     Some(KnownBug {
         symptoms: symptoms.into_iter().collect(),
         under: most_telling(&faults),
+        within: loss_limit(group),
         tests: Vec::new(),
         versions: Vec::new(),
         message: if first.symptom == CRASH { exact_pattern(first) } else { pattern(first) },
@@ -97,9 +99,16 @@ pub fn entry(group: &[&Finding], test: &str) -> Option<KnownBug> {
     })
 }
 
+/// Returns how far a group's entry lets a loss reach. The next run may lose a little more than we saw.
+fn loss_limit(group: &[&Finding]) -> Option<Time> {
+    let seen = group.iter().filter_map(|finding| finding.reach).max()?;
+    let millis = (2 * seen.0 / 1000 + LOSS_MARGIN_MS).next_multiple_of(100);
+    Some(Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX)))
+}
+
 /// Returns whether a crash left nothing but its exit status, so that we can't tell it from any other.
 pub fn is_silent_crash(finding: &Finding) -> bool {
-    finding.symptom == CRASH && finding.message.is_none() && !finding.what.contains(LAST_LINE)
+    finding.symptom == CRASH && finding.message.is_none() && finding.last_line.is_none()
 }
 
 /// Returns the words that tell a finding from others with its symptom.
@@ -108,11 +117,7 @@ fn pattern(finding: &Finding) -> Option<String> {
         Some(message) if finding.is_only_logged() => template(&format!("{LOGGED}{message}")),
         Some(message) => template(message),
         // Without a reason, we go by the crash's last line. If it logged nothing, we use its exit status.
-        None if finding.symptom == CRASH => match finding.what.rsplit_once(LAST_LINE) {
-            Some((_, line)) => template(line),
-            None => template(finding.what.split(',').next()?.split(" after ").next()?),
-        },
-        None => None,
+        None => template(finding.last_line.as_ref().or(finding.exit.as_ref())?),
     }
 }
 

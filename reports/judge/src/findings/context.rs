@@ -44,6 +44,20 @@ impl Context<'_> {
         Finding { proven, faults, is_baseline, ..finding }
     }
 
+    /// Returns the time between a write that was acknowledged `at` and the nearest fault that can have lost it.
+    /// A deposed leader may go on after a heal, but a restart can't lose what comes after it.
+    pub(super) fn distance_to_fault(&self, at: Micros) -> Option<Micros> {
+        let distance = |fault: &FaultRecord| match (fault.began()?, fault.ended()) {
+            (_, Some(ended)) if ended < at => {
+                (!fault.classes.contains(&FaultClass::Restart)).then(|| at - ended)
+            }
+            (began, _) => Some(began.saturating_sub(at)),
+        };
+        let restart = final_restart(self.events).filter(|restart| at <= *restart);
+        let faults = self.faults.iter().filter_map(distance);
+        faults.chain(restart.map(|restart| restart - at)).min()
+    }
+
     /// Returns whether we can judge the rest of the cluster without these nodes. This requires a live
     /// majority and a single leader, since otherwise one of them might have held a write's only copy.
     pub(crate) fn can_do_without(&self, nodes: &BTreeSet<NodeId>) -> bool {

@@ -25,9 +25,6 @@ const GO_RUNTIME_ERROR: &str = "panic: runtime error";
 const SUDDEN_SIGNALS: [&str; 7] =
     ["SIGSEGV", "SIGBUS", "SIGFPE", "SIGILL", "SIGKILL", "exit code 139", "exit code 137"];
 
-/// What comes before the last line of a crash that gave no reason.
-pub(super) const LAST_LINE: &str = "; its last line was ";
-
 /// A crash in a node or one of its worker processes.
 #[derive(Clone)]
 pub(crate) struct Crash {
@@ -43,7 +40,7 @@ pub(crate) struct Crash {
 #[derive(Clone)]
 pub(crate) enum Sign {
     /// A process exited, as in "n1 exit code 2".
-    Exit(String),
+    Exit { how: String, is_after_restart: bool },
     /// The log reports a crash. The process may still be running.
     Log { line: String, frames: Vec<String>, is_listed: bool },
 }
@@ -51,7 +48,7 @@ pub(crate) enum Sign {
 impl Crash {
     /// Returns when the process exited, unless only its log shows the crash.
     pub(crate) fn exited(&self) -> Option<Micros> {
-        matches!(self.sign, Sign::Exit(_)).then_some(self.at)
+        matches!(self.sign, Sign::Exit { .. }).then_some(self.at)
     }
 
     fn line(&self) -> Option<&str> {
@@ -89,7 +86,9 @@ pub(crate) fn describe(crashes: &[Crash], run: &Context<'_>) -> Vec<Finding> {
     let mut all = Vec::new();
     for crash in counted.iter().filter(|crash| !is_last_words(crash)) {
         let finding = match &crash.sign {
-            Sign::Exit(what) => exit(crash, what, last_words(crash), run),
+            Sign::Exit { how, is_after_restart } => {
+                exit(crash, how, *is_after_restart, last_words(crash), run)
+            }
             Sign::Log { line, frames, .. } => Finding {
                 message: Some(line.clone()),
                 frames: frames.clone(),
@@ -136,31 +135,42 @@ fn clue<'a>(crash: &Crash, run: &Context<'a>) -> Option<(&'a String, &'a Vec<Str
     });
 
     let is_sudden = |what: &str| SUDDEN_SIGNALS.iter().any(|signal| what.contains(signal));
-    let is_sudden = matches!(&crash.sign, Sign::Exit(what) if is_sudden(what));
+    let is_sudden = matches!(&crash.sign, Sign::Exit { how, .. } if is_sudden(how));
     found.filter(|(.., clue)| *clue == Clue::Fatal || !is_sudden)
 }
 
 /// Describes an exit with the log line that explains it best.
-fn exit(crash: &Crash, what: &str, last_words: Option<&Crash>, run: &Context<'_>) -> Finding {
+fn exit(
+    crash: &Crash,
+    how: &str,
+    is_after_restart: bool,
+    last_words: Option<&Crash>,
+    run: &Context<'_>,
+) -> Finding {
     let listed = last_words.and_then(|logged| match &logged.sign {
         Sign::Log { line, frames, .. } => Some((line, frames)),
-        Sign::Exit(_) => None,
+        Sign::Exit { .. } => None,
     });
 
     let (message, frames) = guessed_cause(crash, run).or(listed).unzip();
-    let what = match clue(crash, run).filter(|_| message.is_none()) {
-        Some((line, ..)) => format!("{what}{LAST_LINE}\"{line}\""),
-        None => what.to_string(),
-    };
+    let last_line = clue(crash, run).filter(|_| message.is_none()).map(|(line, ..)| line.clone());
+    let when = if is_after_restart { " after the final restart of all nodes" } else { "" };
+    let what = format!("{how}{when}{}", quote(last_line.as_deref()));
 
     let is_down = run.down.contains(&crash.node);
     let outage = if is_down { run.outage_without(&[crash.node].into()) } else { Outage::Temporary };
     Finding {
         message: message.cloned(),
+        exit: Some(how.to_string()),
+        last_line,
         frames: frames.cloned().unwrap_or_default(),
         outage: Some(outage),
         ..Finding::new(CRASH, what)
     }
+}
+
+fn quote(last_line: Option<&str>) -> String {
+    last_line.map(|line| format!("; its last line was \"{line}\"")).unwrap_or_default()
 }
 
 /// Returns whether the process that crashed logged a known bug's text. If the text is part of one
@@ -240,6 +250,7 @@ fn safe_stops(run: &Context<'_>) -> impl Iterator<Item = Finding> {
             nodes: [*node].into(),
             outage: Some(Outage::Temporary),
             provocation: Some(Provocation::DiskError),
+            exit: Some(format!("{node} {how}")),
             ..Finding::new(CRASH, format!("{node} {how} after a disk error"))
         };
         Some(run.dated(finding, Some(record.us)))
@@ -249,11 +260,10 @@ fn safe_stops(run: &Context<'_>) -> impl Iterator<Item = Finding> {
 /// Joins the crashes that differ only in their nodes and times. Provoked crashes come last.
 fn distinct(crashes: Vec<Finding>) -> Vec<Finding> {
     let identity = |crash: &Finding| {
-        let Finding { message, frames, provocation, bug, resembles, .. } = crash.clone();
-        let last_line = crash.what.rsplit_once(LAST_LINE).map(|(_, line)| line);
+        let Finding { message, last_line, frames, provocation, bug, resembles, .. } = crash.clone();
         (
             crash.is_only_logged(),
-            message.as_deref().or(last_line).and_then(template),
+            message.or(last_line).as_deref().and_then(template),
             frames,
             provocation,
             bug,
@@ -270,8 +280,10 @@ fn distinct(crashes: Vec<Finding>) -> Vec<Finding> {
         };
 
         if !crash.nodes.is_subset(&first.nodes) {
-            let (exits, _) = first.what.split_once(LAST_LINE).unwrap_or((&first.what, ""));
+            // The crashes have the same last line, and we quote it once.
+            let exits = first.what.trim_end_matches(&quote(first.last_line.as_deref()));
             first.what = format!("{exits}, {}", crash.what);
+            first.last_line = crash.last_line;
         }
         first.count += 1;
         first.nodes.extend(crash.nodes);

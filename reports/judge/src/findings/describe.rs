@@ -2,7 +2,7 @@
 
 use consistency_checker::final_state::lost_write;
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
-use splitbrain_history::{History, operation};
+use splitbrain_history::{History, Micros, Operation, operation};
 use splitbrain_record::{Check, CheckName, Finding, Incident, Outcome, Proof, Symptom};
 
 use super::context::Context;
@@ -43,6 +43,9 @@ pub(crate) fn anomalies(
         let finding = Finding {
             count,
             is_lost_delete: kind == AnomalyKind::Resurrected && judgements.iter().any(is_final),
+            reach: (kind == AnomalyKind::LostWrite)
+                .then(|| reach(judgements, history, run))
+                .flatten(),
             rests_on: examples.first().and_then(|first| definite_failure(first, history)),
             nodes: culprits.filter_map(|culprit| culprit.node).collect(),
             keys: examples.iter().take(KEYS_MAX).map(|example| example.key.clone()).collect(),
@@ -51,6 +54,19 @@ pub(crate) fn anomalies(
         findings.push(run.dated(finding, violation::first_proven(kind, judgements, history)));
     }
     findings.into_iter().map(|finding| matched(finding, run)).collect()
+}
+
+/// Returns how far from a fault the lost writes were acknowledged, or `None` if no fault explains one.
+fn reach(judgements: &[Judgement], history: &History, run: &Context<'_>) -> Option<Micros> {
+    let lost =
+        judgements.iter().filter_map(|it| it.culprits.get(&AnomalyKind::LostWrite)).flatten();
+    let writes = lost.filter_map(|id| history.operations.get(id.0 as usize));
+
+    // A write whose outcome was unknown only counts as lost because a read has seen it.
+    let ended = |write: &Operation| write.completed.map_or(write.invoked.at, |stamp| stamp.at);
+    let distances: Option<Vec<Micros>> =
+        writes.map(|write| run.distance_to_fault(ended(write))).collect();
+    distances?.into_iter().max()
 }
 
 /// If an anomaly's proof has a write that was classified as a definite failure, returns its error.

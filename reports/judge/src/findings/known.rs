@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
+use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::log_line::{occurs, template};
+use splitbrain_record::quantity::Time;
 use splitbrain_record::{Check, CheckName, Event, Finding, KnownBug, Outcome, RunSetup, Symptom};
 
 use super::context::Context;
@@ -25,6 +27,7 @@ pub(super) fn matched(
         bug.symptoms.contains(&finding.symptom)
             && bug.affects(&setup.target.version)
             && bug.under.is_subset(&finding.faults)
+            && bug.within.is_none_or(|limit| stays_within(&finding, limit))
             && bug.message.as_ref().is_none_or(|pattern| says(&finding, pattern))
             && bug.log.as_deref().is_none_or(&is_logged)
     };
@@ -34,6 +37,11 @@ pub(super) fn matched(
     let bug = tolerated.min_by_key(|bug| !has_expired(bug, setup)).cloned();
     let resembles = setup.bugs.iter().chain(&setup.known).find(matches).cloned();
     Finding { resembles: resembles.filter(|_| bug.is_none()), bug, ..finding }
+}
+
+fn stays_within(finding: &Finding, limit: Time) -> bool {
+    finding.symptom != Symptom::Anomaly(AnomalyKind::LostWrite)
+        || finding.reach.is_some_and(|reach| u128::from(reach.0) <= limit.duration().as_micros())
 }
 
 /// Returns the `message` that matches this crash and no other: its words and where they came from, and a

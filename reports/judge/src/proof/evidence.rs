@@ -3,7 +3,7 @@
 //! One failure of the new build settles the question. Clean runs only add up:
 //!
 //! - The new build's runs must rule out a bug that shows in one run of five. That takes 24 clean runs.
-//! - If we have the old build, we also compare the builds in pairs of runs, and skip the pairs in which
+//! - Only the old build can show that the runs reach the bug. We compare the builds in pairs of runs, and skip the pairs in which
 //!   they fare alike. If the fix changed nothing, each other pair is a coin toss, whatever the bug's rate.
 //!   Seven wins in a row decide.
 //!
@@ -91,7 +91,7 @@ impl Evidence {
             return Some(Answer::Undecided);
         }
 
-        let answer = |is_fixed| if is_fixed { Answer::Fixed } else { Answer::Undecided };
+        let answer = |is_clean| if is_clean { Answer::DidNotRecur } else { Answer::Undecided };
         let Some(old) = &self.old else { return is_clean(&self.new).map(answer) };
         if is_mostly(old, Outcome::Undecided) {
             return Some(Answer::Undecided);
@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(constant(Some(Failed), Clean), (Answer::Fixed, 24));
         assert_eq!((Evidence::new_runs_min(), Evidence::old_runs_min()), (24, 7));
         assert_eq!(constant(Some(Failed), MissedFault), (Answer::Undecided, 6));
-        assert_eq!(constant(None, Clean), (Answer::Fixed, 24));
+        assert_eq!(constant(None, Clean), (Answer::DidNotRecur, 24));
         assert_eq!(constant(Some(Failed), Failed), (Answer::NotFixed, 1));
         assert_eq!(constant(None, FailedDifferently), (Answer::FailsDifferently, 1));
         assert_eq!(constant(Some(Clean), Clean), (Answer::OldDidNotFail, 24));
@@ -198,7 +198,9 @@ mod tests {
                     if rng.random_bool(rate) { shown } else { Clean }
                 };
                 let answers = (0..PROOFS).map(|_| prove(old_rate.is_some(), &mut run).0);
-                let wrong = answers.filter(|answer| *answer == Answer::Fixed).count();
+                let wrong = answers
+                    .filter(|answer| matches!(answer, Answer::Fixed | Answer::DidNotRecur))
+                    .count();
                 println!("old build: {old_rate:?}, {sign:?}: fixed in {wrong} of {PROOFS}");
                 assert!(wrong <= PROOFS / 100, "{old_rate:?}, {sign:?}: {wrong}");
             }

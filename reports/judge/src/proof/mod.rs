@@ -21,6 +21,8 @@ use crate::measure::rate;
 pub enum Answer {
     /// The new build's clean runs are significant.
     Fixed,
+    /// The new build's runs were clean, but nothing shows that they reach the bug.
+    DidNotRecur,
     /// The new build showed the original failure.
     NotFixed,
     /// The new build showed another failure.
@@ -38,6 +40,7 @@ impl Answer {
     pub fn name(self) -> &'static str {
         match self {
             Answer::Fixed => "fixed",
+            Answer::DidNotRecur => "did not recur",
             Answer::NotFixed => "not fixed",
             Answer::FailsDifferently => "fails differently",
             Answer::OldDidNotFail => "the old build did not fail",
@@ -51,7 +54,9 @@ impl Answer {
         match self {
             Answer::Fixed => RunResult::Pass,
             Answer::NotFixed | Answer::FailsDifferently => RunResult::Fail,
-            Answer::OldDidNotFail | Answer::Unchanged | Answer::Undecided => RunResult::Undecided,
+            Answer::DidNotRecur | Answer::OldDidNotFail | Answer::Unchanged | Answer::Undecided => {
+                RunResult::Undecided
+            }
         }
     }
 }
@@ -175,7 +180,9 @@ pub fn is_unchanged(goal: &ProofGoal, runs: &[RunRecord]) -> bool {
 pub fn answer(goal: &ProofGoal, runs: &[RunRecord]) -> Answer {
     let evidence = Evidence::new(goal, runs);
     match evidence.answer() {
-        Some(Answer::Fixed | Answer::OldDidNotFail) if is_unchanged(goal, runs) => {
+        Some(Answer::Fixed | Answer::DidNotRecur | Answer::OldDidNotFail)
+            if is_unchanged(goal, runs) =>
+        {
             Answer::Unchanged
         }
         Some(answer) => answer,

@@ -33,6 +33,32 @@ fn a_known_bug_hides_no_other_symptom_and_no_doubt() {
 }
 
 #[test]
+fn the_entry_for_a_loss_covers_only_the_writes_near_a_fault() {
+    let failed = judge_case("lost-write", &[], &[]);
+    let loss = failed.findings.iter().find(|finding| finding.reach.is_some()).unwrap();
+    let printed = crate::findings::entry(&[loss], "kill").unwrap().within.unwrap();
+    let result = |within: &str| {
+        let entry = known(&format!(r#""symptoms":"lost-write","within":"{within}""#));
+        judge_case("lost-write", &[entry], &[]).result
+    };
+
+    assert_eq!(result(&printed.to_string()), Pass);
+    assert_eq!(result(&format!("{}ms", loss.reach.unwrap().0 / 2000)), Fail);
+}
+
+#[test]
+fn a_removal_that_is_undone_fails() {
+    let result = |voters: &str| {
+        let voters = format!(r#"{{"voters":[{voters}]}}"#);
+        let members = [r#"{"members":["n1","n2"]}"#, &voters];
+        judge_case("pass", &[], &members).check(&CheckName::Membership).unwrap().outcome.is_broken()
+    };
+
+    assert!(!result(r#""n1","n2""#));
+    assert!(result(r#""n1","n2","n3""#));
+}
+
+#[test]
 fn a_known_bug_that_did_not_appear_covers_none_of_its_consequences() {
     let result = |symptom: &str| {
         let entry = known(&format!(r#""symptoms":"{symptom}""#));
@@ -138,7 +164,7 @@ fn a_logged_disk_error_is_a_safe_stop_in_any_letter_case_but_only_after_a_disk_f
 fn a_panic_that_no_crash_string_matches_is_quoted_but_fails_nothing() {
     let panic = OTHER_CRASH.replace("true", "false");
     let is_quoted =
-        |run: &RunRecord| run.remarks.iter().any(|remark| remark.contains("bad snapshot"));
+        |run: &RunRecord| run.quotes.iter().any(|remark| remark.contains("bad snapshot"));
 
     let alone = judge_case("pass", &[], &[&panic]);
     assert!(alone.result == Pass && is_quoted(&alone));

@@ -14,6 +14,7 @@ mod edit;
 mod expectation;
 mod format_4;
 mod format_6;
+mod format_7;
 mod outline;
 mod plan;
 
@@ -45,6 +46,9 @@ pub(crate) fn summary(version: u32, summary: &mut Json) -> Migrated {
     if version < 7 {
         format_6::summary(summary);
     }
+    if version < 8 {
+        format_7::summary(summary);
+    }
     edit::set(summary, "schema_version", crate::SCHEMA_VERSION);
     Ok(())
 }
@@ -57,6 +61,9 @@ pub(crate) fn event(version: u32, line: &mut Json) -> Migrated {
     if version < 7 {
         format_6::event(line);
     }
+    if version < 8 {
+        format_7::event(line);
+    }
     Ok(())
 }
 
@@ -64,6 +71,9 @@ pub(crate) fn event(version: u32, line: &mut Json) -> Migrated {
 pub(crate) fn campaign_header(version: u32, header: &mut Json) -> Migrated {
     if version < 8 {
         campaign_7::header(header)?;
+    }
+    if version < 12 {
+        format_7::header(header);
     }
     edit::set(header, "version", crate::CAMPAIGN_VERSION);
     Ok(())
@@ -79,6 +89,9 @@ pub(crate) fn trial(version: u32, trial: &mut Json) -> Migrated {
     }
     if version < 11 {
         format_6::trial(trial);
+    }
+    if version < 12 {
+        format_7::trial(trial);
     }
     Ok(())
 }

@@ -43,8 +43,8 @@ pub(crate) fn told(
 ) {
     let target = words::release_in_full(&words::target_as_given(suite, run));
     doc.paragraph(&format!("{}  ", words::result(run.result)), &format!("{}: {target}", run.name));
-    if !run.drawn.is_empty() {
-        doc.item("  This seed drew: ", &run.drawn.join(", "));
+    if !run.draw.is_usual() {
+        doc.item("  This seed drew: ", &run.draw.phrases().join(", "));
     }
     if run.result != RunResult::Fail {
         return obstacle(doc, run);
@@ -175,7 +175,10 @@ fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Mi
 fn obstacle(doc: &mut Document, run: &RunRecord) {
     doc.items("  ", run.why.lines());
     if run.result == RunResult::Undecided {
-        doc.items("  Note: ", run.remarks.iter().map(|remark| format!("{remark}.")));
+        doc.items(
+            "  Note: ",
+            splitbrain_judge::notes(run).iter().map(|remark| format!("{remark}.")),
+        );
     }
     for workload in run.workloads() {
         assertions::section(doc, workload);

@@ -96,7 +96,7 @@ pub(crate) fn section(
         let text = format!("gate {name} ({rule}) is undecided: {}.", outcome.text());
         doc.item("  Note: ", &text);
     }
-    doc.items("  Note: ", run.remarks.iter().map(|remark| format!("{remark}.")));
+    doc.items("  Note: ", splitbrain_judge::notes(run).iter().map(|remark| format!("{remark}.")));
 }
 
 /// Lays out a headline and the sentences that support it.

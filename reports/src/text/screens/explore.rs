@@ -328,9 +328,9 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
         ));
     }
 
-    let unwaived = parts().filter_map(|part| part.obstacle.as_ref()).find(|obstacle| {
-        obstacle.waiver().is_some_and(|waiver| !report.offer.waived.contains(&waiver))
-    });
+    let unwaived = parts()
+        .filter_map(|part| part.obstacle.as_ref())
+        .find(|obstacle| obstacle.objection(&report.offer.waived).is_some());
     match unwaived {
         Some(Obstacle::Machine(why)) => all.push(format!(
             "this machine cannot test some faults: {}. To test them, {}. To go without them, use `--waive machine`.", why.message, why.help
@@ -339,7 +339,8 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
             all.extend(report.offer.failover.clone());
             all.push(
                 "plans that need a failover were not tried. Check that the other nodes have joined the \
-                 cluster and can vote. Use `--waive failover` only if the store is meant to work like this."
+                 cluster and can vote. If the store is meant to work like this, add `failover: operator` or \
+                 `failover: none` to its target."
                     .to_string(),
             );
         }
@@ -415,7 +416,8 @@ fn not_tried(doc: &mut Document, report: &ExploreReport) {
     let mut by_reason: BTreeMap<String, Vec<&OfferedPart>> = BTreeMap::new();
     for part in &report.offer.parts {
         // An obstacle that prevents a pass is always worth showing.
-        let prevents_pass = part.obstacle.as_ref().and_then(Obstacle::waiver).is_some();
+        let prevents_pass =
+            part.obstacle.as_ref().and_then(|obstacle| obstacle.objection(&[])).is_some();
         if !prevents_pass && LISTED.iter().all(|(dimension, _)| *dimension != part.dimension) {
             continue;
         }

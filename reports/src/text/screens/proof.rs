@@ -140,12 +140,12 @@ fn meaning(goal: &ProofGoal, answer: Answer, new: &[&RunRecord], suite: &SuiteRe
     let bound = format!("The new build fails in at most {percent} % of runs (95 % interval).");
 
     match answer {
-        Answer::Fixed if goal.baseline == Baseline::OldBuild => {
+        Answer::Fixed => {
             format!("Chance explains such a difference at most once in 100 times. {bound}")
         }
-        Answer::Fixed => format!(
-            "{bound} A rarer bug can remain. To see that these replays reach the bug, add the old \
-             build with --old program=PATH."
+        Answer::DidNotRecur => format!(
+            "{bound} The bug may be rarer than that, or these replays may not reach it. The store that \
+             failed is gone, so put a copy of it in another directory, and add --old program=PATH."
         ),
         Answer::NotFixed => "The new build still has the original failure.".to_string(),
         Answer::FailsDifferently => {

@@ -73,7 +73,7 @@ fn decision(doc: &mut Document, run: &RunRecord) {
         fields.push(("alongside", format!("{}; {}: {}", workload(other), other.result, other.why)));
     }
     fields.extend(run.levels.clone().map(|levels| ("levels", levels)));
-    fields.extend(run.remarks.iter().map(|remark| ("note", remark.clone())));
+    fields.extend(splitbrain_judge::notes(run).into_iter().map(|remark| ("note", remark)));
     if let Some(Convergence::After { at_most, .. }) = run.convergence {
         let time = units::duration(at_most);
         fields.push(("note", format!("all nodes held the same data {time} after the heal")));

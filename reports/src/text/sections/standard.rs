@@ -30,7 +30,7 @@ pub(crate) fn scope(
     medium: Medium,
 ) {
     let mut others = prevented;
-    if suite.runs.iter().any(|run| run.remarks.iter().any(|remark| remark == HIDDEN_EXIT)) {
+    if suite.runs.iter().any(|run| run.has_hidden_exit) {
         others.push(format!("crashes of child processes: {HIDDEN_EXIT}"));
     }
 
@@ -60,7 +60,7 @@ pub(crate) fn scope(
 /// Returns the gaps whose reasons `medium` gives, and a phrase that names the others.
 fn divide(all: &[Untested], medium: Medium) -> (Vec<Untested>, Option<String>) {
     let needs_reason =
-        |test: &Untested| medium != Medium::Screen || test.obstacle.waiver().is_some();
+        |test: &Untested| medium != Medium::Screen || test.obstacle.objection(&[]).is_some();
     let (detailed, brief): (Vec<_>, Vec<_>) = all.iter().cloned().partition(needs_reason);
 
     let kinds = Kind::names();

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_judge::{HIDDEN_EXIT, assertion_coverage, quotes_the_store, wording};
+use splitbrain_judge::{assertion_coverage, wording};
 use splitbrain_record::log_line::template;
 use splitbrain_record::{
     Check, CheckName, Event, FaultKind, Measurement, Metric, Outcome, Purpose, RunRecord,
@@ -67,8 +67,7 @@ fn quotes(suite: &SuiteRecord) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut quotes = Vec::new();
     for test in suite.runs.iter().filter(|run| run.purpose == Purpose::Test) {
-        let own = test.remarks.iter().filter(|fact| quotes_the_store(fact));
-        let new = own.filter(|fact| seen.insert(template(fact)));
+        let new = test.quotes.iter().filter(|fact| seen.insert(template(fact)));
         quotes.extend(new.map(|fact| format!("in {}, {fact}.", test.name)));
     }
     quotes
@@ -82,8 +81,7 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     let mut tests: Vec<_> = suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
     // The remarks on a crash image only describe it.
     tests.retain(|test| test.crash_images.is_none());
-    let is_other = |fact: &&String| !quotes_the_store(fact) && *fact != HIDDEN_EXIT;
-    tests.retain(|test| test.workloads().flat_map(|own| &own.remarks).any(|fact| is_other(&fact)));
+    tests.retain(|test| test.workloads().any(|own| !own.remarks.is_empty()));
     // The standard suite's first tests show how the store fails over. Many later faults are meant
     // to be too short for that.
     tests.retain(|test| test.resources.is_some() || !test.id.test.is_standard);
@@ -93,13 +91,8 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
         // Commands have no history, so the workload that runs alongside them has more to say.
         let remarks =
             test.workloads().map(|workload| &workload.remarks).max_by_key(|all| all.len());
-        warnings.extend(
-            remarks
-                .into_iter()
-                .flatten()
-                .filter(is_other)
-                .map(|fact| format!("in {}, {fact}.", test.name)),
-        );
+        warnings
+            .extend(remarks.into_iter().flatten().map(|fact| format!("in {}, {fact}.", test.name)));
     }
     if tests.len() > TESTS_MAX {
         let more = units::counted((tests.len() - TESTS_MAX) as u64, "more test");

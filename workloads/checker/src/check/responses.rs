@@ -39,7 +39,9 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
             // The value is not an integer, and clients only write integers.
             Some((InvalidResponse::Value, _)) => AnomalyKind::Phantom,
             // We couldn't parse this response, but could parse others for the same operation kind.
-            Some((InvalidResponse::Form, _)) if understood.contains(&operation.op.kind()) => {
+            Some((InvalidResponse::Form | InvalidResponse::NotHttp, _))
+                if understood.contains(&operation.op.kind()) =>
+            {
                 AnomalyKind::MalformedResponse
             }
             _ => continue,

@@ -699,6 +699,8 @@ pub enum InvalidResponse {
     Value,
     /// The response cannot be parsed, or a required field is missing or has the wrong type.
     Form,
+    /// The bytes that came back are not HTTP.
+    NotHttp,
 }
 
 impl InvalidResponse {
@@ -706,6 +708,7 @@ impl InvalidResponse {
         match self {
             InvalidResponse::Value => "phantom-value",
             InvalidResponse::Form => "malformed-response",
+            InvalidResponse::NotHttp => "not-http",
         }
     }
 }

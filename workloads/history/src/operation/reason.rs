@@ -32,6 +32,9 @@ impl Reason {
     /// The request never reached a node, not even in part.
     pub const NOT_SENT: &str = "not-sent";
 
+    /// No response came in time.
+    pub const TIMEOUT: &str = "timeout";
+
     /// The response exceeded one of our own limits.
     pub const TOO_LARGE: &str = "response-too-large";
 
@@ -53,7 +56,8 @@ impl Reason {
     /// The inverse of [`Reason::invalid_response`]. Returns `None` for all other reasons.
     pub fn as_invalid_response(&self) -> Option<(InvalidResponse, &str)> {
         let (name, text) = self.0.split_once(": ")?;
-        let mut kinds = [InvalidResponse::Value, InvalidResponse::Form].into_iter();
+        let mut kinds =
+            [InvalidResponse::Value, InvalidResponse::Form, InvalidResponse::NotHttp].into_iter();
         Some((kinds.find(|kind| kind.name() == name)?, text))
     }
 

@@ -396,7 +396,7 @@ impl Worker {
         let mut outcome = tokio::select! {
             biased;
             outcome = self.send(op, origin) => outcome,
-            () = hang_up_after(end, proxies) => Outcome::Info(Reason::new("timeout")),
+            () = hang_up_after(end, proxies) => Outcome::Info(Reason::new(Reason::TIMEOUT)),
         };
         let took = began.elapsed();
 

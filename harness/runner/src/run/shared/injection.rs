@@ -28,7 +28,10 @@ fn first_writes(run: &Run<'_>) -> impl Future<Output = ()> + use<> {
     let loads = run.loads.iter().filter(|load| has_load && load.has_history());
     let pools: Vec<_> = loads.map(|load| load.workload().clients.clone()).collect();
 
-    let limit = settle_timeout(&run.target).min(run.plan.duration.duration() / 4);
+    let mut limit = settle_timeout(&run.target);
+    if !run.plan.has_steps() || run.plan.is_recorded() {
+        limit = limit.min(run.plan.duration.duration() / 4);
+    }
     let deadline = Instant::now() + limit;
     async move {
         for clients in pools {

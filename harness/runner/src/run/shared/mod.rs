@@ -20,5 +20,6 @@ pub(crate) mod recorder;
 pub(crate) mod recording;
 pub(crate) mod replicas;
 pub(crate) mod tolerated;
+pub(crate) mod voters;
 pub(crate) mod waits;
 pub(crate) mod workload;

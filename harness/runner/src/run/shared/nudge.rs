@@ -42,7 +42,7 @@ pub(crate) async fn while_nudging<T>(workload: &Workload<'_>, wait: impl Future<
 }
 
 /// Sends a write to the leader first, and then to the other nodes until one accepts it.
-async fn write_anywhere(cluster: &Cluster, clients: &ClientPool, write: &Op) {
+pub(crate) async fn write_anywhere(cluster: &Cluster, clients: &ClientPool, write: &Op) {
     let leader = cluster.status().borrow().leader_of(write.key());
     for node in leader.into_iter().chain(cluster.client_nodes()) {
         if let Outcome::Ok(_) = clients.direct(node).call(write).await {

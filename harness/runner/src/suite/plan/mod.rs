@@ -25,8 +25,8 @@ use splitbrain_history::level::Level;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
-    CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Numbered, Purpose,
-    RequiredEvidence, RunId, RunRole, StepId, Symptom,
+    CrashImage, Diagnostic, Draw, Examination, Expect, FaultId, FaultKind, KnownBug, Numbered,
+    Purpose, RequiredEvidence, RunId, RunRole, StepId, Symptom,
 };
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Membership;
@@ -97,7 +97,7 @@ pub struct PlannedRun {
     /// What to find out about the store, for planning later runs. Suites can't set this.
     pub observes: Option<Observation>,
     /// What the seed drew for a standard test, in words. Suites can't set this.
-    pub drawn: Vec<String>,
+    pub draw: Draw,
     /// Whether the faults go on after a crash, with the node restarted. Suites can't set this.
     pub outlasts_crashes: bool,
     /// The thresholds on measured values.
@@ -135,6 +135,11 @@ pub enum Observation {
 }
 
 impl PlannedRun {
+    /// Returns whether the test has `steps`.
+    pub fn has_steps(&self) -> bool {
+        self.faults.iter().any(|fault| fault.step.is_some())
+    }
+
     /// Returns the run's name, which is unique among a suite's planned runs.
     pub fn name(&self) -> String {
         self.id.to_string()
@@ -422,7 +427,7 @@ fn plan(
         sync_before_load: run.sync_before_load.unwrap_or(true),
         imaging: None,
         observes: None,
-        drawn: Vec::new(),
+        draw: Draw::default(),
         outlasts_crashes: false,
         target,
         consistency: run.level(suite),
@@ -488,8 +493,16 @@ fn plan_steps(steps: &[Step], nodes: u16, duration: Time, rng: &mut Stream) -> V
     let mut faults = Vec::new();
     for (number, step) in (1..).zip(steps::unrolled(steps)) {
         for FaultSpec { fault, schedule } in step {
-            let schedule = Schedule { at: schedule.at.or(Some(Time::ZERO)), ..schedule.clone() };
-            for start in starts(&schedule, duration, rng) {
+            let mut schedule =
+                Schedule { at: schedule.at.or(Some(Time::ZERO)), ..schedule.clone() };
+            // A store may refuse a change for good, and the load would never end.
+            if fault.kind() == FaultKind::Membership && schedule.until.is_none() {
+                schedule.lasts.get_or_insert(duration);
+            }
+
+            let awaits_fault = schedule.trigger.as_ref().is_some_and(|it| it.label.is_some());
+            let limit = if awaits_fault { limits::DURATION_MAX } else { duration };
+            for start in starts(&schedule, limit, rng) {
                 let planned = plan_fault(fault.randomized(nodes, rng), start, &schedule);
                 faults.push(PlannedFault { step: Some(StepId(number)), ..planned });
             }

@@ -211,7 +211,7 @@ fn check_run_on_target(
 
     regions::check(problems, path, suite, run, spec, description);
     schedule::check(problems, path, run, spec, description, &clusters, duration);
-    steps::check(problems, path, run, &clusters, duration);
+    steps::check(problems, path, run, &clusters);
     mix::check(problems, path, run, &clusters, duration);
 
     check_liveness(problems, path, run, duration);

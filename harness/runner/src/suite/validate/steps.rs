@@ -4,7 +4,6 @@
 //! we reject the keys that only make sense on the load's clock, such as `every`, and require a limit
 //! on each wait, since all later steps depend on it.
 
-use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problems};
 use splitbrain_faults::trigger::During;
 
@@ -15,13 +14,7 @@ use crate::suite::steps::Step;
 use crate::suite::{Run, limits};
 
 /// Checks the steps for the run at `run_path`.
-pub(super) fn check(
-    problems: &mut Problems,
-    run_path: &Path,
-    run: &Run,
-    clusters: &Clusters,
-    duration: Time,
-) {
+pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, clusters: &Clusters) {
     for (number, step) in run.steps.iter().enumerate() {
         let path = run_path.key("steps").index(number);
         check_size(problems, &path, step);
@@ -30,7 +23,14 @@ pub(super) fn check(
         for (index, spec) in step.faults.iter().enumerate() {
             let path = path.key("faults").index(index).key(spec.fault.kind().name());
             let has_source = number > 0 || index > 0;
-            schedule::check_listed(problems, &path, spec, clusters, duration, has_source);
+            schedule::check_listed(
+                problems,
+                &path,
+                spec,
+                clusters,
+                limits::DURATION_MAX,
+                has_source,
+            );
             schedule::check_labels(problems, &path, spec, &visible);
             check_start(problems, &path, spec);
         }

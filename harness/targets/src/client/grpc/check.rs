@@ -13,16 +13,42 @@ use super::Schema;
 use crate::description::{Description, Request};
 use crate::template;
 
+/// A call that the store's services don't have, or services that we can't learn.
+#[derive(Debug, thiserror::Error)]
+#[error("{why}")]
+pub struct CallMistake {
+    /// The target key to correct, such as `read` or `proto`.
+    pub key: String,
+    why: String,
+}
+
+impl CallMistake {
+    pub(crate) fn new(key: &str, why: impl std::fmt::Display) -> CallMistake {
+        CallMistake { key: key.to_string(), why: format!("{why:#}") }
+    }
+}
+
+/// Compares a target's calls with its `.proto` file, if it names one.
+pub fn check_proto(description: &Description) -> Result<(), CallMistake> {
+    let Some(file) = &description.client.proto else { return Ok(()) };
+    Schema::compile(file.as_ref()).map_err(|why| CallMistake::new("proto", why))?.check(description)
+}
+
 impl Schema {
     /// Fails at the first method or field that the store does not have.
-    pub(crate) fn check(&self, description: &Description) -> Result<()> {
+    pub(crate) fn check(&self, description: &Description) -> Result<(), CallMistake> {
         for (path, request) in description.requests() {
             let parts = [Some(request), request.create.as_deref(), request.prepare.as_deref()];
             for part in parts.into_iter().flatten() {
-                self.check_request(part).with_context(|| format!("in `{}`", path.join(".")))?;
+                let checked = self.check_request(part);
+                let checked = checked.with_context(|| format!("in `{}`", path.join(".")));
+                checked.map_err(|why| CallMistake::new(path[path.len() - 1], why))?;
             }
         }
+        self.check_status(description).map_err(|why| CallMistake::new("status", why))
+    }
 
+    fn check_status(&self, description: &Description) -> Result<()> {
         let status = &description.status;
         let call = status.request.as_ref().filter(|_| status.replicas.is_none());
         let Some(call) = call.and_then(|request| request.call.as_ref()) else { return Ok(()) };

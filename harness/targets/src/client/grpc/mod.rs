@@ -24,7 +24,9 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, TE};
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::Outcome;
 
+pub use self::check::{CallMistake, check_proto};
 pub(crate) use self::schema::Schema;
+pub use self::schema::proto_files;
 use super::advice::mistake;
 use super::answer::malformed;
 use super::body::Body;

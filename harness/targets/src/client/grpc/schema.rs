@@ -1,6 +1,6 @@
 //! A store's gRPC services.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
 use miette::Diagnostic as _;
@@ -12,17 +12,7 @@ pub(crate) struct Schema(pub(super) DescriptorPool);
 impl Schema {
     /// Compiles a `.proto` file. It may import files relative to its directory, or to any directory above.
     pub(crate) fn compile(file: &Path) -> anyhow::Result<Schema> {
-        let path =
-            file.canonicalize().with_context(|| format!("cannot read {}", file.display()))?;
-        let mut compiler = protox::Compiler::new(path.ancestors().skip(1))?;
-        compiler.open_file(&path).map_err(|error| {
-            let name = error.file().map_or(file.display().to_string(), String::from);
-            anyhow!(
-                "{name}{}: {error}",
-                line_of(&error).map(|it| format!(":{it}")).unwrap_or_default()
-            )
-        })?;
-        Ok(Schema(compiler.descriptor_pool()))
+        Ok(Schema(compiled(file)?.descriptor_pool()))
     }
 
     /// Finds a method by a name such as `KV/Range` or `etcdserverpb.KV/Range`.
@@ -49,6 +39,23 @@ impl Schema {
         }
         if names.is_empty() { "no services".to_string() } else { names.join(", ") }
     }
+}
+
+/// Returns a `.proto` file and its imports. If it does not compile, opening the target says so.
+pub fn proto_files(file: &Path) -> Vec<PathBuf> {
+    let Ok(compiler) = compiled(file) else { return Vec::new() };
+    compiler.files().filter_map(|file| file.path().map(Path::to_path_buf)).collect()
+}
+
+fn compiled(file: &Path) -> anyhow::Result<protox::Compiler> {
+    let path = file.canonicalize().with_context(|| format!("cannot read {}", file.display()))?;
+    let mut compiler = protox::Compiler::new(path.ancestors().skip(1))?;
+    compiler.open_file(&path).map_err(|error| {
+        let name = error.file().map_or(file.display().to_string(), String::from);
+        let line = line_of(&error).map(|it| format!(":{it}")).unwrap_or_default();
+        anyhow!("{name}{line}: {error}")
+    })?;
+    Ok(compiler)
 }
 
 fn line_of(error: &protox::Error) -> Option<usize> {

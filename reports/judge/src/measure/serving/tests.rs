@@ -230,3 +230,11 @@ fn a_follower_may_gain_slowly_and_need_not_do_better_than_before() {
     assert_eq!(with_lag(0, |ms| if ms < 5_000 { 3_000 } else { 0 }, 6_000), Service::Restored);
     assert_eq!(with_lag(900, |_| 2_000, 8_000), Service::Restored);
 }
+
+#[test]
+fn one_close_sample_does_not_show_that_a_follower_has_caught_up() {
+    let falls_behind = |ms: u64| 600 + ms.saturating_sub(HEALED);
+
+    assert!(matches!(with_lag(0, falls_behind, 8_000), Service::Failed(_)));
+    assert_eq!(with_lag(0, |_| 600, 6_000), Service::Restored);
+}

@@ -64,6 +64,7 @@ use crate::run::shared::history::with_history;
 use crate::run::shared::load::Load;
 use crate::run::shared::nudge::while_nudging;
 use crate::run::shared::owners::refresh_owners;
+use crate::run::shared::voters::record_voters;
 use crate::run::shared::waits::extended;
 use crate::run::shared::waits::sleep_unstarved;
 use crate::run::shared::workload::Workload;
@@ -127,6 +128,9 @@ async fn run_stages(run: &Run<'_>, before: &ClusterStatus) -> anyhow::Result<()>
 
 async fn run_stage(run: &Run<'_>, stage: Stage, before: &ClusterStatus) -> anyhow::Result<()> {
     try_join_all(run.loads.iter().map(|load| examine(&**load, stage, before))).await?;
+    if matches!(stage, Stage::Healed | Stage::Restarted) {
+        record_voters(run).await;
+    }
     Ok(())
 }
 

@@ -3,6 +3,8 @@
 //! For example, a follower may be stuck after a partition. If the next step killed it, it would come back
 //! healthy, and the test would pass. If it stays stuck, we skip the remaining steps, so that the `serving`
 //! gate judges the heal that it did not recover from. If it then recovers after all, the test is undecided.
+//!
+//! A node can serve and still be stuck, so each replica must also get a new write.
 
 use std::time::Duration;
 
@@ -12,9 +14,11 @@ use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_record::{Event, Purpose};
 use tokio::time::{Instant, sleep};
 
+use crate::run::phases::load::fresh_write::await_copies;
 use crate::run::shared::context::Run;
 use crate::run::shared::demands::{may_write, time_to_prove_stall};
 use crate::run::shared::history::with_history;
+use crate::run::shared::voters::record_voters;
 use crate::run::shared::waits::extended;
 
 /// The minimum pause between two looks at the histories.
@@ -35,17 +39,23 @@ pub(super) async fn hold_steps(run: &Run<'_>, mut steps: Option<DueSteps>) -> an
     while let Some(steps) = &mut steps
         && let Some(permission) = steps.recv().await
     {
-        if let Some(ending) = await_service(run).await? {
-            run.events.emit(ending);
+        let lacking = match await_service(run).await? {
+            None => await_copies(run).await,
+            lacking => lacking,
+        };
+        if let Some(why) = lacking {
+            run.events.emit(Event::StepsAbandoned(why));
             return Ok(());
         }
+
+        record_voters(run).await;
         _ = permission.send(());
     }
     std::future::pending().await
 }
 
-/// Waits until all nodes serve. If they don't in time, returns the event that says what is lacking.
-async fn await_service(run: &Run<'_>) -> anyhow::Result<Option<Event>> {
+/// Waits until all nodes serve. If they don't in time, says what is lacking.
+async fn await_service(run: &Run<'_>) -> anyhow::Result<Option<String>> {
     let (from, began) = (run.clock.now(), Instant::now());
     let limit = time_to_prove_stall(run.plan, &run.target);
 
@@ -55,11 +65,8 @@ async fn await_service(run: &Run<'_>) -> anyhow::Result<Option<Event>> {
         let is_late = began.elapsed() >= extended(&run.events, limit, from).min(4 * limit);
         match service(run).await? {
             Service::Restored => break,
-            Service::Failed(proofs) => {
-                let note = |why| Event::Note(format!("the faults end early, because {why}"));
-                return Ok(proofs.into_iter().next().map(|proof| note(proof.summary)));
-            }
-            Service::Unproven(why) if is_late => return Ok(Some(Event::StepsAbandoned(why))),
+            Service::Failed(mut proofs) => return Ok(Some(proofs.swap_remove(0).summary)),
+            Service::Unproven(why) if is_late => return Ok(Some(why)),
             Service::Unproven(_) => sleep(PAUSE.max(2 * look.elapsed())).await,
         }
     }

@@ -3,11 +3,12 @@
 //!
 //! For example, with `duration: 10s`, we run the clients and the fault schedule for 10 s and then
 //! heal the faults. The clients keep going until we've seen enough operations after the heal. An
-//! interrupt or a proven violation can end the phase early.
+//! interrupt or a proven violation can end the phase early. A test with steps lasts until they have ended.
 
 mod after_faults;
 mod backup;
 mod between_steps;
+mod fresh_write;
 mod live_check;
 mod retry;
 
@@ -21,6 +22,7 @@ use splitbrain_record::{Event, Phase, StopRecord};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::Frozen;
 use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use crate::run::observers::resources::ResourceObserver;
 use crate::run::phases::load::after_faults::await_failover;
@@ -39,6 +41,8 @@ use crate::run::shared::interrupt::interrupted;
 use crate::run::shared::load::Steering;
 use crate::run::shared::tolerated::restart_tolerated_nodes;
 use crate::run::shared::workload::Workload;
+use crate::suite::limits::DURATION_MAX;
+use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 
 /// Runs the clients, the faults and the backup until there is enough evidence or the run must stop.
@@ -131,12 +135,20 @@ async fn run_faults(
     let stops_after_faults = matches!(run.plan.stop, Stop::AfterFaults | Stop::AfterFailover)
         && run.observed().plan.backup.is_none();
     tokio::select! {
-        () = tokio::time::sleep(run.plan.duration.duration()) => {}
+        () = time_up(run.plan, stops_after_faults, injection.ended()) => {}
         over = complete_faults(run, injection), if stops_after_faults => over?,
         stuck = hold_steps(run, due_steps) => stuck?,
         // Once the load can send no more requests, there is nothing left to record.
         () = run.main_load().await_requests(u64::MAX), if run.plan.is_recorded() => {}
         over = await_failover(run.observed()), if run.plan.stop == Stop::AfterFailover => over?,
+    }
+
+    let mut events = run.events.records().into_iter();
+    if injection.has_waiting_steps()
+        && run.plan.stop != Stop::AfterFailover
+        && !events.any(|record| matches!(record.event, Event::StepsAbandoned(_)))
+    {
+        run.events.emit(Event::StepsAbandoned("the faults ended before the last step".to_string()));
     }
 
     begin_heal(&run.events);
@@ -158,6 +170,16 @@ async fn run_faults(
         try_join_all(run.loads.iter().map(|load| load.await_evidence(count))).await?;
     }
     Ok(())
+}
+
+/// Waits for the load's planned end. Steps have no planned end, because each of their waits has its own limit.
+async fn time_up(plan: &PlannedRun, stops_after_faults: bool, ended: impl Future<Output = ()>) {
+    let (planned, longest) = (plan.duration.duration(), DURATION_MAX.duration());
+    match plan.has_steps() && !plan.is_recorded() {
+        false => sleep(planned).await,
+        true if stops_after_faults => sleep(longest).await,
+        true => _ = tokio::join!(sleep(planned), timeout(longest, ended)),
+    }
 }
 
 /// Pauses the nodes and copies their data, so that it can be inspected as it was at the violation.

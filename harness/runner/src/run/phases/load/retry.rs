@@ -63,7 +63,7 @@ fn may_retry(run: &Run<'_>) -> bool {
     let is_in_search = plan.evidence == RequiredEvidence::AnyFault;
 
     plan.purpose == Purpose::Test
-        && plan.faults.iter().any(|fault| fault.step.is_some())
+        && plan.has_steps()
         && !plan.faults.iter().any(is_lasting)
         && !is_in_search
         && !plan.is_recorded()

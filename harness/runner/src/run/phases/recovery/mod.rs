@@ -7,6 +7,7 @@ mod start_script;
 
 use crate::run::shared::context::CleanupState;
 use crate::run::shared::context::Run;
+use crate::run::shared::history::with_history;
 use crate::run::shared::injection::heal;
 use crate::run::shared::injection::inject;
 use crate::run::shared::injection::pending_faults;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use splitbrain_history::operation::{Key, Op, OpKind, Outcome};
-use splitbrain_history::{Micros, Origin};
+use splitbrain_history::{History, Micros, Origin};
 use splitbrain_judge::ongoing;
 use splitbrain_record::{
     Crash, CrashImage, Effect, Event, Examination, FaultClass, FaultId, FaultRecord, Phase,
@@ -55,12 +56,21 @@ pub(crate) async fn recover_from(
     }
 
     run.main_load().resume_after_crash().await?;
+    if run.main_load().has_history() {
+        // Some followers only catch up with the next write, so the audit must have one to send.
+        *workload.scratch_write.lock() = with_history(workload, preflight_write).await?;
+    }
     if !run.plan.faults.is_empty() {
         delete_keys(workload, deleted).await?;
         repeat_tasks(run, unfinished).await?;
     }
 
     Ok(true)
+}
+
+fn preflight_write(history: History) -> Option<Op> {
+    let mut probes = history.operations.iter().filter(|sent| sent.origin == Origin::Probe);
+    probes.find(|sent| sent.op.is_acknowledged_write(&sent.outcome)).map(|sent| sent.op.clone())
 }
 
 /// Starts the nodes, and records the crash as a fault that is healed when they are back.

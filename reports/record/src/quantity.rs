@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use splitbrain_record::InvalidValue;
 
-use super::as_text;
+use crate::InvalidValue;
 
 /// A duration in whole milliseconds, such as `500ms`, `3s`, `1.5s` or `1m30s`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -16,7 +15,7 @@ pub struct Time(u32);
 
 impl Time {
     /// The JSON Schema `format` for times.
-    pub(super) const FORMAT: &str = "time-span";
+    pub const FORMAT: &str = "time-span";
     /// The zero duration.
     pub const ZERO: Time = Time(0);
     /// The longest time that we accept. It's far above any suite limit, but small enough that
@@ -34,7 +33,7 @@ impl Time {
     }
 
     /// Normalizes nonstandard units, for example `2min` to `2m`.
-    pub(super) fn with_standard_unit(text: &str) -> Option<String> {
+    pub fn with_standard_unit(text: &str) -> Option<String> {
         let mut time = String::new();
         for (number, unit) in terms(text)? {
             time += number;
@@ -265,7 +264,7 @@ fn split_unit(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The result of [`scaled`].
-pub(super) struct Product {
+pub struct Product {
     /// The part before the decimal point.
     pub integer: u64,
     /// Whether the part after the decimal point is zero.
@@ -273,7 +272,7 @@ pub(super) struct Product {
 }
 
 /// Multiplies a decimal number by `per_unit`. Returns `None` if the number is malformed or overflows.
-pub(super) fn scaled(number: &str, per_unit: u64) -> Option<Product> {
+pub fn scaled(number: &str, per_unit: u64) -> Option<Product> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if (number.contains('.') && fraction.is_empty()) || fraction.len() > 9 {
         return None;
