@@ -52,7 +52,8 @@ fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
             runs.iter().any(|run| run.consistency.is_some_and(|level| level.conflicts().is_some()));
         let margin = Time::from_millis(if has_conflicts { 0 } else { 500 });
         for run in runs {
-            for fault in &run.faults {
+            // The load waits for the steps.
+            for fault in run.faults.iter().filter(|fault| fault.step.is_none()) {
                 let latest = match &fault.end {
                     End::Complete => continue,
                     plan::End::After(time) => *time,

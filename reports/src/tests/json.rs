@@ -30,7 +30,7 @@ fn a_summary_of_another_version_is_rejected_with_its_version() {
     let newer = br#"{"schema_version": 9, "surprise": true}"#;
     let error = read_suite(&newer[..]).unwrap_err();
     insta::assert_snapshot!(error, @"
-        a newer release of Splitbrain wrote this file: it has format 9, and this release reads formats up to 7
+        a newer release of Splitbrain wrote this file: it has format 9, and this release reads formats up to 8
           = help: upgrade Splitbrain
         ");
 }

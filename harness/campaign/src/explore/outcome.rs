@@ -14,7 +14,7 @@ use crate::findings;
 use crate::standard::list::TESTS;
 
 /// The version of `findings.json`.
-pub const FINDINGS_VERSION: u32 = 8;
+pub const FINDINGS_VERSION: u32 = 9;
 
 /// Writes the report files for the search in `log`, whose result is in `summary`.
 pub fn save(

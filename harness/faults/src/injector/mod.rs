@@ -12,6 +12,7 @@
 
 use crate::NoEffect;
 
+mod end;
 mod shared;
 mod start;
 mod steps;
@@ -25,13 +26,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared, join_all};
-use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
-use splitbrain_record::{
-    Effect, Event, FaultId, FaultRecord, FaultStep, OnData, OnLinks, TargetFailure,
-};
+use splitbrain_record::{Effect, Event, FaultId, FaultRecord, FaultStep, OnData, TargetFailure};
 use splitbrain_targets::GroupId;
 use splitbrain_testbed::Testbed;
 use splitbrain_testbed::clock::{Clock, micros};
@@ -48,11 +46,9 @@ use super::occurrences::{Held, Origin};
 use super::requests::Requests;
 use super::reservations::Reservation;
 use super::trigger::Awaited;
-use super::wait::{Blocked, Scope, Wait, WriteCounts};
-use super::{
-    Action, ActivePeriod, Evidence, FaultContext, ResolvedFault, Resource, Selector, catch_up,
-};
-use crate::schedule::{End, FaultPlan, FollowRule, PlannedFault};
+use super::wait::{Scope, WriteCounts};
+use super::{Evidence, ResolvedFault, Resource, Selector, catch_up};
+use crate::schedule::{FaultPlan, PlannedFault};
 
 /// Starts a run's faults.
 #[derive(Clone)]
@@ -625,69 +621,6 @@ impl FaultTask {
         }
     }
 
-    /// Sustains a fault until it is time to heal or the followed leader changes.
-    async fn hold(
-        &self,
-        action: &mut dyn Action,
-        ctx: &FaultContext<'_>,
-        activation: &Activation,
-        record: &mut FaultRecord,
-    ) -> anyhow::Result<EndReason> {
-        let (end_period, is_over) = watch::channel(false);
-        let mut period = ActivePeriod::until(is_over);
-        let mut sustain = action.sustain(ctx, &mut period);
-
-        // Whatever happens first ends the active period.
-        let longest =
-            if self.fault.end == End::Complete { Time::MAX } else { self.fault.end.longest() };
-        let deadline = activation.instant + longest.duration();
-        let mut wait = self.end_wait(ctx.victims, activation);
-        let (reason, early_result) = tokio::select! {
-            result = &mut sustain => (EndReason::Over, Some(result)),
-            () = until_met(wait.as_mut()) => (EndReason::Over, None),
-            () = self.time_up(deadline) => (EndReason::Over, None),
-            () = self.quiet_period_begins() => (EndReason::Over, None),
-            // This fault had paused its victims, and other faults have now killed them all.
-            () = ctx.await_kill_of_victims() => (EndReason::Over, None),
-            () = self.await_other_leader(ctx.victims) => (EndReason::LeaderChanged, None),
-        };
-        record.end_wait = wait.map(Wait::into_result);
-
-        // The action is not cancelled: it may still have work to do at the end of the period.
-        end_period.send_replace(true);
-        match early_result {
-            Some(result) => result?,
-            None => sustain.await?,
-        }
-        Ok(reason)
-    }
-
-    /// Waits until the workload asks for a period without faults, with `ANTITHESIS_STOP_FAULTS`.
-    async fn quiet_period_begins(&self) {
-        if let Some(mut quiet) = self.shared.injector.testbed.quiet_until()
-            && quiet.wait_for(|until| *until > std::time::Instant::now()).await.is_ok()
-        {
-            return self
-                .note("ends early, because the workload asked for a quiet period".to_string());
-        }
-        std::future::pending().await
-    }
-
-    /// Waits until a non-victim becomes the leader. Never returns unless the fault has `follow`.
-    async fn await_other_leader(&self, victims: &[NodeId]) {
-        let (Some(FollowRule::Leader), Some(group)) = (self.fault.follow, self.group) else {
-            return std::future::pending().await;
-        };
-
-        let mut status = self.shared.injector.status.clone();
-        let has_other_leader =
-            |now: &ClusterStatus| now.leader(group).is_some_and(|node| !victims.contains(&node));
-        let is_cluster_gone = status.wait_for(has_other_leader).await.is_err();
-        if is_cluster_gone {
-            std::future::pending::<()>().await;
-        }
-    }
-
     /// Adds the evidence to a fault's record. If the heal succeeded, also records the heal and
     /// releases the fault's nodes. Returns `healed`.
     fn finish_record(
@@ -722,23 +655,6 @@ impl FaultTask {
         let id = self.fault.id.0;
         let kind = self.fault.fault.kind();
         self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
-    }
-
-    /// Starts waiting for the `until` condition, if the fault has one.
-    fn end_wait(&self, victims: &[NodeId], activation: &Activation) -> Option<Wait<'_>> {
-        let End::Until { condition, .. } = &self.fault.end else { return None };
-        let needs = self.fault.fault.needs();
-        let blocked = match (needs.data, needs.links) {
-            (Some(OnData::UnsyncedLost), _) => Blocked::All,
-            (_, Some(OnLinks::Cut)) => Blocked::Victims,
-            _ => Blocked::None,
-        };
-
-        let victims = self.shared.nodes_of(victims);
-        let before = self.before.clone();
-        let baseline = activation.baseline;
-        let scope = Scope { victims, before, baseline, blocked, ..self.scope() };
-        Some(Wait::new(&self.shared.injector, &self.shared.faults, condition, scope))
     }
 
     /// Returns what the fault's conditions refer to, before it has any victims.
@@ -795,12 +711,4 @@ fn with_kills(mut seen: String, kills: &[(NodeId, FaultId)]) -> String {
         seen.push_str(&format!("; then fault {} hit {node}", by.0));
     }
     seen
-}
-
-/// Waits until the condition is met or can no longer be met. Without one, waits forever.
-async fn until_met(wait: Option<&mut Wait<'_>>) {
-    let Some(wait) = wait else { return std::future::pending().await };
-    if wait.event(|_| Ok(())).await.is_ok() {
-        wait.state().await;
-    }
 }

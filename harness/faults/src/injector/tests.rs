@@ -18,7 +18,7 @@ use std::sync::LazyLock;
 
 use super::*;
 use crate::AnyFault;
-use crate::schedule::Start;
+use crate::schedule::{End, FollowRule, Start};
 
 /// A testbed with one task, whose step makes n2 the leader. After that step, the `observe` response
 /// changes once at n2, but keeps changing at n1.
