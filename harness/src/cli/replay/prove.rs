@@ -31,6 +31,9 @@ const RUNS_MAX: u32 = 80;
 const EDITED_TARGET: &str = "the target has changed since the recorded run. If that edit is not your \
                              fix, add --old, to see that the old build still fails with it";
 
+const NO_OLD_BUILD: &str = "note: the store that failed is gone, so the best answer is \"did not \
+                            recur\". To prove a fix, add --old program=PATH";
+
 #[derive(clap::Args)]
 #[command(next_help_heading = "Proving a fix")]
 pub(super) struct ProveArgs {
@@ -68,6 +71,9 @@ pub(super) fn main(args: &Args, pool: &Pool, cli: &clap::Command) -> CommandResu
     let targets = Targets::open(&plans, args.jobs.unwrap_or(1))?;
 
     notes.iter().for_each(|note| args.output.note(&format!("note: {note}")));
+    if proof.old.is_none() {
+        args.output.note(NO_OLD_BUILD);
+    }
     let of_old = proof
         .old
         .as_ref()
