@@ -309,6 +309,8 @@ fn the_suite_of_init_sees_wrong_answers_that_come_late() {
         toy.write_to(&directory);
         let (code, text) = splitbrain(directory.path(), &init);
         assert_eq!(code, 0, "{text}");
+        let suite = directory.path().join("suite.yaml");
+        fs::write(&suite, fs::read_to_string(&suite).unwrap() + "  failover: none\n").unwrap();
 
         let run = ["run", "suite.yaml", "--only", "long-partition", "--seed", "1"];
         let (code, text) = splitbrain(directory.path(), &run);

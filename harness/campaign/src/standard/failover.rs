@@ -17,7 +17,7 @@ use crate::subject::Variant;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Takeover {
     Missing,
-    /// The test did not pass, which already decides the suite.
+    /// The test did not pass, which already decides the suite, or it can't tell.
     Unknown,
     Seen,
 }
@@ -39,6 +39,8 @@ impl Takeovers {
             let has_leader = variant.description.reports_leader();
             let is_seen = if has_leader { outcome.failover.is_some() } else { outcome.went_on };
             let takeover = match outcome.result {
+                // The writes may have gone on at a leader that was cut off, and that nobody replaced.
+                _ if is_seen && !has_leader && cause == Cause::Cut => Takeover::Unknown,
                 _ if is_seen => Takeover::Seen,
                 RunResult::Pass => Takeover::Missing,
                 _ => Takeover::Unknown,

@@ -192,6 +192,17 @@ fn only_the_target_can_excuse_a_missing_failover() {
 }
 
 #[test]
+fn without_a_status_only_a_kill_shows_that_a_store_fails_over() {
+    let mut target = small("nodes: 3");
+    target.status.leader = None;
+    let stopped = Outcome { went_on: false, ..Outcome::assumed() };
+
+    let survey = after(target, &[Outcome::assumed(), stopped, Outcome::assumed()]);
+
+    assert!(owes_a_failover(&survey) && survey.tests.iter().all(|test| !test.run.progress));
+}
+
+#[test]
 fn a_lease_outlasts_a_restart() {
     let survey = after(rich(), &[Outcome { startup: Micros(3_000_000), ..Outcome::assumed() }]);
 
