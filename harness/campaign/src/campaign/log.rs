@@ -124,7 +124,8 @@ impl Header {
         Ok(())
     }
 
-    /// Describes a store that none of ours with its name matches. Two parts may test different targets.
+    /// Returns how one of `stores` differs from every store of the same name in this log, if one does.
+    /// Names that this log lacks are fine, since two parts may test different targets.
     pub(super) fn other_store(&self, stores: &BTreeSet<(String, Store)>) -> Option<String> {
         stores.iter().find_map(|(name, theirs)| {
             let alike = self.stores.iter().filter(|(known, _)| known == name);

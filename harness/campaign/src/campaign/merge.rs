@@ -175,7 +175,8 @@ fn other_failures(parts: &[Results]) -> Vec<(RunDirectory, RunRecord)> {
             }
 
             let id = run.id.with_replay(Some(Rerun::Again(part.log.header.part.0 as u32)));
-            let (name, directory) = (id.to_string(), id.to_string());
+            let name = id.to_string();
+            let directory = name.clone();
             let renamed = RunRecord { id, name, directory, ..run.clone() };
             others.push((part.directory.run(&run.directory), renamed));
             kept.push(run);

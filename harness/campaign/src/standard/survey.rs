@@ -415,9 +415,11 @@ fn failover(
     let mut times = BTreeMap::new();
     for (test, outcome) in measured {
         let Some(Measurement::Failover(cause)) = test.measures else { continue };
-        // The later tests only cut the links between the nodes.
+        // The later tests only cut the links between the nodes, so a cut that included services says nothing
+        // about their failover time.
         let was_wider = test.insists && cause == Cause::Cut && !variant.services().is_empty();
-        times.insert(cause, outcome.failover.filter(|_| !was_wider));
+        let time = if was_wider { None } else { outcome.failover };
+        times.insert(cause, time);
     }
 
     if let Some((cause, time)) = times.iter().find_map(|(cause, time)| Some((*cause, (*time)?))) {

@@ -111,7 +111,7 @@ impl Progress for Notes {
 pub(super) struct Project {
     root: TempDir,
     tests: Vec<String>,
-    /// Further keys for the suite and for its target, each followed by a comma.
+    /// Extra YAML keys for the suite and its target. They go into a flow mapping, so each ends with a comma.
     pub suite_keys: String,
     pub target_keys: String,
     /// The words that start the store.
@@ -278,7 +278,8 @@ impl Project {
         let to_args = |failed| {
             let Choice { only, set, seed, draws, .. } =
                 Choice { seed: None, ..given.choice() }.inherit(failed, None).unwrap();
-            let (mode, seed) = (set.first().map(Assignment::value), seed.unwrap().0);
+            let mode = set.first().map(Assignment::value);
+            let seed = seed.unwrap().0;
             Args { only, mode, seed, draws, is_rerun: true, fail_fast: true, ..given.clone() }
         };
         Earlier::list(&self.out()).failed(|_| true).unwrap().into_iter().map(to_args).collect()
